@@ -5,7 +5,7 @@ import { hostnameOf } from '../../ops/cluster-state/names.ts'
 import type { EventKind, TimelineEvent } from '../recorder/event-log.ts'
 import { around, linkTo } from './time-range.ts'
 
-const FOLDED_KINDS: readonly EventKind[] = ['node', 'restart', 'election']
+const FOLDED_KINDS: readonly EventKind[] = ['node', 'restart', 'election', 'outage']
 /** Two polls of a dashboard that nobody watches. */
 const BURST_MS = 12_000
 const EVENTS_LISTED = 2
@@ -26,7 +26,7 @@ export function foldBursts(
       continue
     }
     for (const one of burst) folded.add(one)
-    const where = first.node === undefined ? 'elections' : 'on the same machine'
+    const where = first.node === undefined ? `${first.kind}s` : 'on the same machine'
     const text = first.text.replace(/\.?$/, ` (and ${burst.length - 1} more ${where}).`)
     lines.push({ ...first, text, href: linkTo('/timeline', around(first.at - BURST_MS, first.at)) })
   }

@@ -1,173 +1,172 @@
-// Folds the timeline's events into incidents. Nothing is stored for them, so every dashboard that
-// has the events tells the same story.
+// Folds the timeline's events into incidents. An incident is built around its gravest harm, which
+// gives it its title and its time. Nothing is stored for them, so every dashboard that has the
+// events tells the same story.
 
+import { ALERTS } from '../../ops/monitoring/alerts/alert-rules.ts'
+import { statesOutage } from '../../ops/monitoring/health/ranking.ts'
 import { endOf, type TimelineEvent } from '../recorder/event-log.ts'
-import { seconds, time } from '../views/format.ts'
+import { outageTitle } from './downtime.ts'
 
-export type Incident = {
-  /** In ms since 1970. */
+/** The gravest first: a group did not serve, clients felt something, or something was down. */
+const HARMS = ['outage', 'clients', 'fault'] as const
+export type Harm = (typeof HARMS)[number]
+
+/** An incident as lists show it. */
+export type IncidentEntry = {
+  /** When the harm began, in ms since 1970. */
   readonly at: number
-  /** Null while it lasts. */
+  /** Null while the harm lasts. */
   readonly endedAt: number | null
   readonly level: 'warn' | 'bad'
-  readonly cause: TimelineEvent
+  readonly harm: Harm
+  /** The title. */
+  readonly text: string
   readonly href: string
-  /** The events that it consists of, oldest first. */
-  readonly troubles: Troubles
 }
 
-/** An incident as lists show it. `text` is its cause. */
-export type IncidentEntry = Omit<Incident, 'cause' | 'troubles'> & { readonly text: string }
+export type Incident = IncidentEntry & {
+  /** The events of its gravest harm, oldest first. */
+  readonly harms: Events
+  /** These, and the lesser harms that came with them. */
+  readonly troubles: readonly TimelineEvent[]
+}
 
-/** An incident in five lines. */
-export type Story = Readonly<Record<'cause' | 'time' | 'clients' | 'changes' | 'logged', string>>
+type Events = [TimelineEvent, ...TimelineEvent[]]
+type Fold = {
+  readonly harm: Harm
+  readonly harms: Events
+  readonly troubles: Events
+  /** The end of its last harm. */
+  end: number
+  /** The start of its first trouble, and the end of its last. */
+  from: number
+  to: number
+}
 
-type Troubles = [TimelineEvent, ...TimelineEvent[]]
-
-/** Troubles at most this far apart are one incident. */
-const QUIET_MS = 120_000
-/** A lasting trouble, such as a certificate near its end, takes in others only for this long. */
-const REACH_MS = 900_000
-/** A node or a probe that fails for a shorter time has missed a poll or met an election. */
-const BLIP_MS = 8_000
-/** Warnings that are over sooner do not mark the start of the cause. */
-const BRIEF_MS = 15_000
-/** A change this long before an incident may have led to it. */
-const LEAD_MS = 600_000
-const TEXTS_PER_LINE = 2
-/** The kinds of change, those that people make first. */
-const CHANGES = 'token config machine restart membership move recorder election'.split(' ')
+/** Events at most this far apart belong together. */
+export const QUIET_MS = 120_000
+/** What no client has felt, and is over sooner, is a restart or has healed itself. */
+const LASTING_MS = 120_000
+/** For this long, no lesser incident displaces an outage from a short list. */
+const RECENT_MS = 86_400_000
+/** The findings that warn of what may come, or measure load. Nothing has failed. */
+const FOREWARNINGS: ReadonlySet<string | undefined> = new Set(
+  ALERTS.filter(({ kind }) => ['maintenance', 'capacity', 'symptom'].includes(kind)).map(
+    ({ name }) => name,
+  ),
+)
 
 /** The incidents among `events`. Both are ordered newest first. */
 export function incidentsOf(events: readonly TimelineEvent[], now: number): readonly Incident[] {
-  const all: { troubles: Troubles; reach: number; end: number }[] = []
-  let open: typeof all = []
-  for (const event of events.filter(one => isTrouble(one, now)).reverse()) {
-    const { at } = event
-    open = open.filter(({ end }) => at <= end + QUIET_MS)
-    // A finding whose diagnosis changes ends, and the next one begins.
-    let fold = open.findLast(({ reach, end }) => at <= reach + QUIET_MS || at >= end - QUIET_MS)
-    if (fold === undefined) {
-      fold = { troubles: [event], reach: at, end: at }
-      all.push(fold)
-      open.push(fold)
-    } else fold.troubles.push(event)
-    fold.end = Math.max(fold.end, endOf(event))
-    fold.reach = Math.max(fold.reach, Math.min(endOf(event), at + REACH_MS))
+  const byHarm = Map.groupBy(events.toReversed(), event => harmOf(event, now))
+  const folds: Fold[] = []
+  for (const harm of HARMS) {
+    for (const event of byHarm.get(harm) ?? []) {
+      const fold = folds.find(one => belongsTo(event, harm, one))
+      if (fold === undefined) {
+        const end = endOf(event)
+        folds.push({ harm, harms: [event], troubles: [event], end, from: event.at, to: end })
+      } else add(event, harm, fold)
+    }
   }
-  return all.reverse().map(({ troubles, end }) => ({
-    at: troubles[0].at,
-    endedAt: Number.isFinite(end) ? end : null,
-    level: troubles.some(isCritical) ? 'bad' : 'warn',
-    cause: causeOf(troubles, now),
-    href: `/incidents/${Math.floor(troubles[0].at)}`,
-    troubles,
-  }))
+  return folds.map(fold => incidentOf(fold, now)).sort((one, other) => other.at - one.at)
 }
 
-export function entryOf({ cause, troubles: _, ...incident }: Incident): IncidentEntry {
-  return { ...incident, text: cause.text }
+export function entryOf({ at, endedAt, level, harm, text, href }: Incident): IncidentEntry {
+  return { at, endedAt, level, harm, text, href }
 }
 
-/** The events from shortly before the incident to its end, oldest first. */
-export function eventsAround(
-  { at, endedAt }: Incident,
-  events: readonly TimelineEvent[],
-): readonly TimelineEvent[] {
-  const end = (endedAt ?? Number.POSITIVE_INFINITY) + QUIET_MS
-  return events.filter(one => one.at <= end && endOf(one) >= at - LEAD_MS).reverse()
-}
-
-/** `around` is the result of `eventsAround`. */
-export function storyOf(incident: Incident, around: readonly TimelineEvent[], now: number): Story {
-  const { at, cause, troubles } = incident
-  const meanwhile = around.filter(one => endOf(one) >= at - QUIET_MS)
-  const alike = troubles.filter(one => cause.kind === 'log' && one.action === cause.action)
-  const causes = new Set([cause, ...alike.filter(({ kind }) => kind === 'log')])
-  const later = troubles.find(one => one.kind === 'finding' && isCritical(one))
-  const sequel = later === undefined || isCritical(cause) ? '' : ` Then: ${later.text}`
-  const kinds = CHANGES.map(kind => around.filter(one => one.kind === kind && one !== cause))
-  // One of each kind first, or a hundred new tokens would hide a restart.
-  const changes = [...kinds.flatMap(all => all.slice(0, 1)), ...kinds.flat()]
-  const lines = meanwhile.filter(one => one.kind === 'log' && !causes.has(one))
-  return {
-    cause: summaryOf([...causes]) + sequel,
-    time: timeText(incident, now),
-    clients: summaryOf(clientsIn(meanwhile, troubles)) || 'No effect on clients was recorded.',
-    changes: summaryOf(changes) || 'No change was recorded.',
-    logged: summaryOf(worstFirst(lines)) || 'No further warning or error was collected.',
+/** The first `count` incidents for a short list: the outages of the last day, then the newest. */
+export function foremost(
+  incidents: readonly Incident[],
+  count: number,
+  now: number,
+): readonly IncidentEntry[] {
+  const rank = ({ harm, endedAt }: Incident): number => {
+    if (harm !== 'outage' || now - (endedAt ?? now) > RECENT_MS) return 2
+    return endedAt === null ? 0 : 1
   }
+  return incidents
+    .toSorted((one, other) => rank(one) - rank(other))
+    .slice(0, count)
+    .map(entryOf)
 }
 
-/** The first few distinct texts, and the number of the others; '' without events. */
-export function summaryOf(events: readonly TimelineEvent[]): string {
-  const texts = [...new Set(events.map(({ text }) => text))]
-  const more = texts.length - TEXTS_PER_LINE
-  return texts.slice(0, TEXTS_PER_LINE).join(' ') + (more > 0 ? ` And ${more} more.` : '')
-}
-
-function isTrouble(event: TimelineEvent, now: number): boolean {
-  const { kind, level } = event
-  if (level === 'note' || kind === 'recorder') return false
-  if (kind === 'log') return level === 'bad'
-  if (kind === 'node' || kind === 'outage')
-    return level === 'bad' || durationOf(event, now) >= BLIP_MS
-  return true
-}
-
-function isOfClient({ kind, href }: TimelineEvent): boolean {
+/** Whether the event is a finding or a note about a client, and not about the cluster. */
+export function isOfClient({ kind, href }: TimelineEvent): boolean {
   return kind !== 'token' && href !== null && href.startsWith('/clients')
 }
 
-function isCritical({ kind, level }: TimelineEvent): boolean {
-  return level === 'bad' && kind !== 'log'
+/** Whether a warning says that a part of the cluster has failed. */
+export function isFault(event: TimelineEvent): boolean {
+  const { kind, level, condition, action } = event
+  if (level === 'note' || isOfClient(event)) return false
+  // Only a logged cause, such as a deleted directory, has an action.
+  if (kind === 'log') return action !== undefined
+  if (kind === 'finding') return level === 'bad' || !FOREWARNINGS.has(condition)
+  return kind === 'node' || kind === 'restart'
 }
 
-/**
- * Among the first troubles: a logged cause, else a finding about the cluster. Of several, the one
- * that lasted longest wins, since the first diagnosis is often replaced by a better one.
- */
-function causeOf(troubles: Troubles, now: number): TimelineEvent {
-  const rank = (event: TimelineEvent): number => {
-    if (event.kind === 'log') return event.action === undefined ? 3 : 0
-    if (event.kind !== 'finding') return 4
-    return isOfClient(event) ? 2 : 1
+function harmOf(event: TimelineEvent, now: number): Harm | null {
+  const { kind, level, impact } = event
+  // One failed probe is a warning, since it may have met an election.
+  if (kind === 'outage' ? level === 'bad' : statesOutage(event)) return 'outage'
+  if (level !== 'note' && impact !== undefined) return 'clients'
+  if (!isFault(event)) return null
+  // A restart is a warning only if it has lost the replica's data.
+  const isGrave = level === 'bad' || kind === 'restart'
+  return isGrave || durationOf(event, now) >= LASTING_MS ? 'fault' : null
+}
+
+/** `fold` is as grave as the event, or graver. */
+function belongsTo(event: TimelineEvent, harm: Harm, fold: Fold): boolean {
+  const { at } = event
+  if (at < fold.from - QUIET_MS || at > fold.to + QUIET_MS) return false
+  if (fold.harm !== harm) {
+    // An incident that has ended must not hide what goes on, except the repair after an outage.
+    const isRepair = fold.harm === 'outage' && !isOfClient(event) && event.impact !== 'data'
+    if (!isRepair && endOf(event) > fold.end + QUIET_MS) return false
+    if (fold.harm === 'outage' && at >= fold.harms[0].at && at <= fold.end) return true
   }
-  const isWeighty = (one: TimelineEvent): boolean =>
-    one.level === 'bad' || durationOf(one, now) >= BRIEF_MS
-  const first = troubles.find(isWeighty) ?? troubles[0]
-  const [cause = first] = troubles
-    .filter(({ at }) => Math.abs(at - first.at) <= QUIET_MS)
-    .sort((one, other) => rank(one) - rank(other) || durationOf(other, now) - durationOf(one, now))
-  return cause
+  // A finding whose diagnosis changes ends, and the next one begins.
+  const isNear = (one: TimelineEvent): boolean =>
+    Math.abs(at - one.at) <= QUIET_MS || Math.abs(at - endOf(one)) <= QUIET_MS
+  return fold.troubles.findLast(isNear) !== undefined
 }
 
-/** Named clients first, then failed probes, then the findings that clients feel. */
-function clientsIn(meanwhile: readonly TimelineEvent[], troubles: Troubles): TimelineEvent[] {
-  const named = meanwhile.filter(isOfClient)
-  return [
-    ...named.filter(({ level }) => level !== 'note'),
-    ...meanwhile.filter(({ kind }) => kind === 'outage'),
-    ...troubles.filter(({ impact }) => impact !== undefined),
-    ...named,
-  ]
+function add(event: TimelineEvent, harm: Harm, fold: Fold): void {
+  fold.troubles.push(event)
+  fold.from = Math.min(fold.from, event.at)
+  fold.to = Math.max(fold.to, endOf(event))
+  if (fold.harm !== harm) return
+  fold.harms.push(event)
+  fold.end = Math.max(fold.end, endOf(event))
 }
 
-function timeText({ at, endedAt, troubles }: Incident, now: number): string {
-  const duration = seconds(Math.round(((endedAt ?? now) - at) / 1000))
-  if (endedAt === null) return `Since ${time(at)} UTC, for ${duration} so far.`
-  if (endedAt - at < 1_000) return `At ${time(at)} UTC.`
-  const isCutOff = troubles.some(one => one.isCutOff && one.endedAt === endedAt)
-  const doubt = isCutOff ? ' Recording stopped then, so it may have lasted longer.' : ''
-  return `From ${time(at)} to ${time(endedAt)} UTC, for ${duration}.${doubt}`
+function incidentOf({ harm, harms, troubles, end }: Fold, now: number): Incident {
+  const [{ at }] = harms
+  return {
+    at,
+    endedAt: Number.isFinite(end) ? end : null,
+    level: harms.some(({ kind, level }) => kind !== 'log' && level === 'bad') ? 'bad' : 'warn',
+    harm,
+    text: (harm === 'outage' ? outageTitle(harms, now) : null) ?? gravestOf(harms, now).text,
+    href: `/incidents/${Math.floor(at)}`,
+    harms,
+    troubles,
+  }
+}
+
+/** The first diagnosis is often replaced by a better one, so of two alike the longer one wins. */
+function gravestOf(harms: Events, now: number): TimelineEvent {
+  const rank = ({ kind, level, impact }: TimelineEvent): number =>
+    [impact === 'data', level === 'bad', kind === 'finding', true].indexOf(true)
+  const [gravest = harms[0]] = harms.toSorted(
+    (one, other) => rank(one) - rank(other) || durationOf(other, now) - durationOf(one, now),
+  )
+  return gravest
 }
 
 function durationOf(event: TimelineEvent, now: number): number {
   return Math.min(now, endOf(event)) - event.at
-}
-
-function worstFirst(events: readonly TimelineEvent[]): readonly TimelineEvent[] {
-  return events.toSorted(
-    (one, other) => Number(other.level === 'bad') - Number(one.level === 'bad'),
-  )
 }

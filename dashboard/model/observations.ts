@@ -10,7 +10,7 @@ import { groupName } from './groups.ts'
 export type Observation = {
   /** The time of the change, ms since 1970. */
   readonly at: number
-  readonly kind: 'leader' | 'config' | 'node' | 'shard'
+  readonly kind: 'leader' | 'config' | 'node' | 'shard' | 'outage'
   readonly text: string
   readonly href: string
 }
@@ -22,6 +22,7 @@ const KINDS: Readonly<Partial<Record<EventKind, Observation['kind']>>> = {
   move: 'shard',
   node: 'node',
   restart: 'node',
+  outage: 'outage',
 }
 
 /** The first `count` changes in `events` (newest first), for one group or, with null, for all. */
@@ -30,7 +31,9 @@ export function latestChanges(
   count: number,
   gid: number | null = null,
 ): readonly Observation[] {
-  const changes = events.filter(event => event.kind in KINDS && concerns(event, gid))
+  const changes = events
+    .filter(event => event.kind in KINDS && concerns(event, gid))
+    .filter(({ kind, level }) => kind !== 'outage' || level === 'bad')
   return foldBursts(changes, count).map(({ at, kind, text, href }) => ({
     at,
     kind: KINDS[kind] ?? 'node',

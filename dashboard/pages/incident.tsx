@@ -1,39 +1,59 @@
-// One incident in five lines, and the events behind them. It needs only the recorded history.
+// One incident in a few lines, and the events behind them. It needs only the recorded history.
 
 import { LEVEL_WORDS } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import {
-  eventsAround,
-  type Incident,
-  incidentsOf,
+  eventsOf,
+  evidenceOf,
+  LINES,
+  type Line,
   type Story,
   storyOf,
+} from '../model/incident-story.ts'
+import {
+  entryOf,
+  type Incident,
+  type IncidentEntry,
+  incidentsOf,
+  QUIET_MS,
 } from '../model/incidents.ts'
+import { wholeParam } from '../model/params.ts'
 import { around, linkTo } from '../model/time-range.ts'
 import { Missing, page } from '../page.ts'
 import type { TimelineEvent } from '../recorder/event-log.ts'
-import { EventTable } from '../views/event-table.tsx'
+import { incidentWord } from '../views/change-list.tsx'
+import { EVENTS_PER_PAGE, EventTable } from '../views/event-table.tsx'
 import { whole } from '../views/format.ts'
 import { type Html, visible } from '../views/html.ts'
 import { Panel, Time } from '../views/layout.tsx'
+import { PageLinks, pageText } from '../views/page-links.tsx'
 import { plainEvent } from '../views/plain-words.ts'
 import { timed } from '../views/times.tsx'
 
-type IncidentModel = Omit<Incident, 'troubles'> & {
+type IncidentModel = IncidentEntry & {
   readonly now: number
+  /** What came first, or else the first harm. */
+  readonly cause: TimelineEvent
   readonly story: Story
-  /** Oldest first. */
+  /** The number of events behind each line. */
+  readonly counts: Readonly<Record<string, number>>
+  /** The line whose events are listed; null for all. */
+  readonly line: Line | null
+  /** One page, oldest first. */
   readonly events: readonly TimelineEvent[]
   readonly eventCount: number
+  /** The number of events on earlier pages. */
+  readonly skip: number
 }
 
-const EVENTS_SHOWN = 200
-const LINES: readonly (readonly [keyof Story, string])[] = [
-  ['cause', 'Cause'],
-  ['time', 'When'],
-  ['clients', 'Clients'],
-  ['changes', 'Changes'],
-  ['logged', 'Logged'],
-]
+const LABELS: Readonly<Record<Line, string>> = {
+  harm: 'What failed',
+  clients: 'Clients',
+  cause: 'What came first',
+  changes: 'Changes before',
+  done: 'What was done',
+  ending: 'How it ended',
+  logged: 'Logged',
+}
 
 export const incidentPage = page<IncidentModel>({
   path: '/incidents/{at}',
@@ -41,56 +61,104 @@ export const incidentPage = page<IncidentModel>({
   role: 'monitor',
   section: 'timeline',
   title: () => 'Incident',
-  async load({ services: { recorder, nowMs }, params }) {
+  async load({ services: { recorder, nowMs }, params, query }) {
     const now = nowMs()
     const all = recorder.events(0)
-    // A link stays valid when a log line that arrives late moves the start.
-    const found = incidentsOf(all, now).find(({ troubles }) =>
-      troubles.some(({ at }) => Math.floor(at) === Number(params.at)),
-    )
+    const found = incidentAt(Number(params.at), incidentsOf(all, now))
     if (found === undefined)
       return new Missing(404, 'No incident began at this time. The history covers 7 days.')
-    const events = eventsAround(found, all)
-    const { troubles: _, ...incident } = found
-    const story = storyOf(found, events, now)
+    const evidence = evidenceOf(found, all)
+    const line = LINES.find(one => one === query.get('line')) ?? null
+    const events = eventsOf(found, evidence, all).filter(
+      one => line === null || evidence[line].includes(one),
+    )
+    const skip = wholeParam(query.get('skip'), 0, events.length) ?? 0
     return {
-      ...incident,
+      ...entryOf(found),
       now,
-      story,
-      events: events.slice(0, EVENTS_SHOWN),
+      cause: evidence.cause[0] ?? found.harms[0],
+      story: storyOf(found, evidence, now),
+      counts: Object.fromEntries(LINES.map(one => [one, evidence[one].length])),
+      line,
+      events: events.slice(skip, skip + EVENTS_PER_PAGE),
       eventCount: events.length,
+      skip,
     }
   },
-  view: ({ at, endedAt, level, story, events, eventCount, now }) => (
+  view: model => (
     <>
       <h1>
-        Incident of <Time ms={at} />
+        {incidentWord(model)} of <Time ms={model.at} />
       </h1>
-      <Panel title="What happened" note={LEVEL_WORDS[level]}>
-        <dl class="facts">
-          {LINES.map(([line, label]) => (
-            <>
-              <dt>{label}</dt>
-              <dd>{lineText(line, story[line], at)}</dd>
-            </>
-          ))}
-        </dl>
-        <p>
-          <a href={linkTo('/timeline', around(at, endedAt ?? now))}>Charts of this time →</a>
-        </p>
-      </Panel>
-      <Panel
-        title="Events and log lines"
-        note={`${events.length} of ${whole(eventCount)}, oldest first`}
-      >
-        <EventTable events={events} now={now} />
-      </Panel>
+      <StoryPanel {...model} />
+      <Events {...model} />
     </>
   ),
 })
 
+/** A link stays valid when a graver harm or a late log line moves the start. */
+function incidentAt(time: number, incidents: readonly Incident[]): Incident | undefined {
+  return (
+    incidents.find(({ at }) => Math.floor(at) === time) ??
+    incidents.find(({ troubles }) => troubles.some(({ at }) => Math.floor(at) === time)) ??
+    incidents.find(({ at }) => Math.abs(at - time) <= QUIET_MS)
+  )
+}
+
+function StoryPanel({ at, endedAt, level, text, href, story, counts, now }: IncidentModel) {
+  return (
+    <Panel title="What happened" note={LEVEL_WORDS[level]}>
+      <p>
+        <b>{timed(text, at)}</b> {timed(story.time, at)}
+      </p>
+      <dl class="facts">
+        {LINES.map(line => (
+          <>
+            <dt>{LABELS[line]}</dt>
+            <dd>
+              {lineText(line, story[line], at)}{' '}
+              {(counts[line] ?? 0) > 1 && (
+                <a href={`${linkTo(href, { line })}#events`}>all {whole(counts[line])} events</a>
+              )}
+            </dd>
+          </>
+        ))}
+      </dl>
+      <p>
+        <a href={linkTo('/timeline', around(at, endedAt ?? now))}>
+          Charts and all events of this time →
+        </a>
+      </p>
+    </Panel>
+  )
+}
+
+function Events({ href, line, events, eventCount, skip, now }: IncidentModel) {
+  const paging = { skip, size: EVENTS_PER_PAGE, count: eventCount }
+  return (
+    <div id="events">
+      <Panel
+        title={line === null ? 'Events and log lines' : `Events: ${LABELS[line]}`}
+        note={`${pageText(paging)}, oldest first`}
+      >
+        {line !== null && (
+          <p>
+            <a href={`${href}#events`}>All events of this incident</a>
+          </p>
+        )}
+        <EventTable events={events} now={now} />
+        <PageLinks
+          {...paging}
+          labels={['Earlier events', 'Later events']}
+          hrefOf={to => `${linkTo(href, { line, skip: to })}#events`}
+        />
+      </Panel>
+    </div>
+  )
+}
+
 /** A time in a log line or in the reason of a change stays as it was written. */
-function lineText(line: keyof Story, text: string, at: number): Html {
+function lineText(line: Line, text: string, at: number): Html {
   if (line === 'logged') return visible(text)
-  return line === 'changes' ? visible(plainEvent(text)) : timed(text, at)
+  return ['changes', 'done', 'ending'].includes(line) ? visible(plainEvent(text)) : timed(text, at)
 }

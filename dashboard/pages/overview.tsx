@@ -11,7 +11,7 @@ import { loadOf } from '../model/group-load.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import { type GuideModel, guideModel, sampleAccess } from '../model/guide-steps.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
-import { entryOf, type IncidentEntry, incidentsOf } from '../model/incidents.ts'
+import { foremost, type IncidentEntry, incidentsOf } from '../model/incidents.ts'
 import { type MachineSummary, machineSummaries } from '../model/machine-summary.ts'
 import { movesOf } from '../model/moves.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
@@ -90,7 +90,7 @@ export const overview = page<OverviewModel>({
       groups,
       moving,
       events: latestChanges(events, EVENTS_SHOWN),
-      incidents: incidentsOf(events, nowMs()).slice(0, INCIDENTS_SHOWN).map(entryOf),
+      incidents: foremost(incidentsOf(events, nowMs()), INCIDENTS_SHOWN, nowMs()),
       traffic: samples.map(sample => trafficOf(sample, null)),
       clients: reader.health.clients(),
       machines,

@@ -75,7 +75,8 @@ export class Changes {
    * ago, so the time of a change is not known.
    */
   note(view: ClusterView, groups: readonly GroupView[], isAfterGap: boolean): void {
-    for (const node of view.nodes.filter(isResponding)) this.noteStart(node)
+    const nodes = groups.flatMap(({ replicas }) => replicas)
+    for (const node of nodes.filter(isResponding)) this.noteStart(node)
     for (const group of groups) this.noteGroup(group, view.at, isAfterGap)
     // Oldest first, because events of the same instant are ordered as they were recorded.
     for (const [index, config] of [...view.recent.entries()].reverse()) {
@@ -83,7 +84,8 @@ export class Changes {
         this.noteConfig(config, view.recent[index + 1])
     }
     if (view.config === null) return
-    const urls = new Set(view.nodes.map(({ url }) => url))
+    // A replica that is placed at the address of a removed one is new, and has not restarted.
+    const urls = new Set(nodes.map(({ url }) => url))
     for (const url of Object.keys(this.baseline.nodes).filter(known => !urls.has(known))) {
       delete this.baseline.nodes[url]
       this.uptimes.delete(url)
@@ -103,7 +105,8 @@ export class Changes {
       const by = op === 'move' || op === 'defrag' ? ' By the balancer.' : byPerson
       const [text, href] = [sentence(reason) + by, `/traces/${traceId}`]
       const level = op === 'note' ? 'warn' : 'note'
-      this.log.put({ id, at, kind: 'machine', level, text, href, gids: [] })
+      const event = { id, at, kind: 'machine', level, text, href } as const
+      this.log.put({ ...event, gids: [], ...(byPerson !== '' && { actor }) })
     }
   }
 

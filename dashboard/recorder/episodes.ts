@@ -14,6 +14,7 @@ export const FLAP_MS = 12_000
 /** Replaces FLAP_MS after a dashboard restart, since findings take a while to reappear. */
 const RESTART_MS = 60_000
 const SYMPTOMS_MAX = 12
+const CLIENTS_MAX = 50
 
 export class Episodes {
   private readonly log: EventLog
@@ -65,18 +66,30 @@ export class Episodes {
     const symptoms = distinct([...(known?.symptoms ?? []), ...(state.symptoms ?? [])])
     const isWorse = state.level === 'bad' && known?.level !== 'bad'
     const impact = known?.impact ?? state.impact
+    const clients = distinctClients(known, state)
+    const { action } = state
     const isUnchanged =
-      !isWorse && impact === known?.impact && symptoms.length === (known?.symptoms?.length ?? 0)
+      !isWorse &&
+      impact === known?.impact &&
+      symptoms.length === (known?.symptoms?.length ?? 0) &&
+      clients?.length === known?.clients?.length &&
+      withoutNumbers(action ?? '') === withoutNumbers(known?.action ?? '')
     if (known?.endedAt === null && isUnchanged) return
     const event = known ?? { ...state, id: `${key}@${now}`, at }
     const { level, text } = isWorse ? state : event
-    this.save(key, { ...event, level, text, endedAt: null, isCutOff: undefined, symptoms, impact })
+    const latest = { level, text, action, symptoms, impact, clients }
+    this.save(key, { ...event, ...latest, endedAt: null, isCutOff: undefined })
   }
 
   private save(key: string, event: TimelineEvent): void {
     this.latest.set(key, event)
     this.log.put(event)
   }
+}
+
+function distinctClients(known: TimelineEvent | undefined, state: State): string[] | undefined {
+  const names = new Set([...(known?.clients ?? []), ...(state.clients ?? [])])
+  return names.size === 0 ? undefined : [...names].slice(0, CLIENTS_MAX)
 }
 
 function distinct(texts: readonly string[]): string[] {

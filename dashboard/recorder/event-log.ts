@@ -55,6 +55,12 @@ export const EVENT = z.object({
   symptoms: z.array(z.string()).optional(),
   /** What clients first felt of the finding; absent if nothing. */
   impact: z.string().optional(),
+  /** The token that ordered a change of the machines. Absent up to release 0.6.0. */
+  actor: z.string().optional(),
+  /** The clients that the finding's symptoms name. */
+  clients: z.array(z.string()).optional(),
+  /** What a logged line reports has ended, and its advice no longer holds. */
+  isResolved: z.boolean().optional(),
   /** A line was logged at least this often. Absent if once. */
   count: z.number().optional(),
   /** The dashboard that changed the event last, and when. Absent without --peer-url. */

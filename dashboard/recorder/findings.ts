@@ -26,6 +26,9 @@ export function stateOf(finding: Finding): State {
     level: level === 'bad' ? 'bad' : isExpected(finding) ? 'note' : 'warn',
     gids: gid === null ? [] : [gid],
     symptoms: symptoms.map(symptom => symptom.text),
+    clients: symptoms.flatMap(
+      symptom => /^\/clients\?token=(.+)/.exec(symptom.href ?? '')?.[1] ?? [],
+    ),
     ...{ text, href, condition, action },
     ...(impact !== 'none' && { impact }),
   }

@@ -9,10 +9,11 @@ import {
 } from '../../ops/cluster-state/logged-lines.ts'
 import { type Finding, unknown } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { groupsBy } from '../../server/base/group-by.ts'
-import type { MachineView } from '../../server/client/shardmaster/fleet.ts'
-import { summaryOf } from '../model/incidents.ts'
+import { isSilent, type MachineView } from '../../server/client/shardmaster/fleet.ts'
+import type { FleetReader } from '../model/fleet-reader.ts'
+import { summaryOf } from '../model/incident-story.ts'
 import { time } from '../views/format.ts'
-import { type EventLog, endOf } from './event-log.ts'
+import { type EventLog, endOf, type TimelineEvent } from './event-log.ts'
 import { FINDING_LINE } from './findings.ts'
 import { RETENTION_MS } from './journal.ts'
 
@@ -37,6 +38,8 @@ const ACTIONS = new Map([
   ['processHung', 'Find out who stopped the process, or report the hang as a bug.'],
   ['heapFull', 'Give the machine more memory, or fewer replicas.'],
 ])
+/** The `event`s of the errors that report a state of their machine, and say how to end it. */
+const STATES = ['machineRefused', 'startRefused', 'releaseChanged']
 
 /** Resolves to null if the agent at `url` does not respond, or keeps no lines. */
 export type ReadLogged = (url: string, cursor: string) => Promise<LoggedLines | null>
@@ -57,13 +60,13 @@ export class MachineLogs {
   }
 
   /** Asks each machine's agent, if that is due. */
-  poll(machines: readonly MachineView[], read: ReadLogged): Promise<unknown> {
+  poll(fleet: Pick<FleetReader, 'view' | 'at'>, read: ReadLogged): Promise<unknown> {
     const elapsedMs = Math.abs(this.nowMs() - this.polledAt)
     if (elapsedMs < POLL_MS) return Promise.resolve()
     this.polledAt = this.nowMs()
     for (const level of ['warn', 'bad'] as const)
       this.writesLeft[level] = Math.min(WRITES_MAX, this.writesLeft[level] + elapsedMs / REFILL_MS)
-    const reads = machines.map(async machine => {
+    const reads = (fleet.view?.machines ?? []).map(async machine => {
       const { name, state } = machine
       if (state === 'retired') return
       const found = await read(agentUrlOf(machine), this.cursors.get(name) ?? '')
@@ -71,8 +74,20 @@ export class MachineLogs {
       this.cursors.set(name, found.cursor)
       for (const line of found.lines) this.note(name, line, this.nowMs() - found.now)
     })
-    this.polling = Promise.all(reads)
+    this.polling = Promise.all(reads).then(() => this.resolve(fleet))
     return this.polling
+  }
+
+  /** Marks the lines whose state has ended: their machine has since run all its processes, or has gone. */
+  private resolve({ view, at }: Pick<FleetReader, 'view' | 'at'>): void {
+    if (view === null) return
+    const machines = view.machines.filter(({ state }) => state !== 'retired')
+    for (const line of openErrors(this.log, this.nowMs())) {
+      if (!STATES.includes(line.condition ?? '')) continue
+      const machine = machines.find(({ name }) => line.href === `/machines/${name}`)
+      const hasRunSince = machine && runsAll(machine) && at - machine.silentMs > endOf(line)
+      if (machine === undefined || hasRunSince) this.log.put({ ...line, isResolved: true })
+    }
   }
 
   /** `offsetMs` takes a time from the machine's clock to the dashboard's. */
@@ -109,8 +124,7 @@ export class MachineLogs {
 
 /** A note for each kind of cause that was logged in the last hour, and one for all other errors. */
 export function loggedCauses(log: EventLog, now: number): readonly Finding[] {
-  const lines = log.between(now - NOTE_MS).filter(one => one.kind === 'log' && one.level === 'bad')
-  return groupsBy(lines.toReversed(), one => one.action ?? '').map(alike => {
+  return groupsBy(openErrors(log, now).toReversed(), one => one.action ?? '').map(alike => {
     const [{ at, condition, action }] = alike
     return unknown({
       key: `Logged ${action === undefined ? 'error' : condition}`,
@@ -122,4 +136,20 @@ export function loggedCauses(log: EventLog, now: number): readonly Finding[] {
       href: LOG_PAGE,
     })
   })
+}
+
+/** The errors of the last hour that may still hold, newest first. */
+function openErrors(log: EventLog, now: number): readonly TimelineEvent[] {
+  return log
+    .between(now - NOTE_MS)
+    .filter(({ kind, level, isResolved }) => kind === 'log' && level === 'bad' && !isResolved)
+}
+
+function runsAll(machine: MachineView): boolean {
+  const { last } = machine
+  if (last === null || isSilent(machine)) return false
+  return (
+    last.services.every(({ isRunning }) => isRunning) &&
+    last.replicas.every(({ state, observed }) => state === 'set-aside' || observed !== null)
+  )
 }

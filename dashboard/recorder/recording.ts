@@ -88,7 +88,6 @@ function collector({ reader, tokens, audit, nowMs, onFault }: RecordingOptions) 
         if (!isSaved) noted = []
       })
     }
-    const machines = reader.fleet.view?.machines ?? []
-    await logs.poll(machines, (url, cursor) => reader.logged(url, cursor, token))
+    await logs.poll(reader.fleet, (url, cursor) => reader.logged(url, cursor, token))
   }
 }

@@ -8,15 +8,21 @@ import { Time } from './layout.tsx'
 import { plainEvent } from './plain-words.ts'
 import { timed } from './times.tsx'
 
+/** `Outage`, `Ongoing incident` and so on. */
+export function incidentWord({ harm, endedAt }: IncidentEntry): string {
+  if (harm === 'outage') return endedAt === null ? 'Ongoing outage' : 'Outage'
+  return endedAt === null ? 'Ongoing incident' : 'Incident'
+}
+
 export function IncidentList({ incidents }: { readonly incidents: readonly IncidentEntry[] }) {
   return (
     <ul class="events">
-      {incidents.map(({ at, endedAt, level, text, href }) => (
+      {incidents.map(incident => (
         <li>
-          <Time ms={at} text={time(at).slice(5)} />{' '}
-          <a href={href}>
-            <b class={level}>{endedAt === null ? 'Ongoing incident' : 'Incident'}:</b>{' '}
-            {timed(text, at)}
+          <Time ms={incident.at} text={time(incident.at).slice(5)} />{' '}
+          <a href={incident.href}>
+            <b class={incident.level}>{incidentWord(incident)}:</b>{' '}
+            {timed(incident.text, incident.at)}
           </a>
         </li>
       ))}

@@ -8,6 +8,7 @@ import { visible } from './html.ts'
 import { Table, Time } from './layout.tsx'
 import { timed } from './times.tsx'
 
+export const EVENTS_PER_PAGE = 200
 export const KIND_NAMES: Readonly<Record<EventKind, string>> = {
   finding: 'Finding',
   outage: 'Outage',
@@ -41,7 +42,10 @@ export function EventTable(props: {
 }
 
 function Row({ event, now }: { readonly event: TimelineEvent; readonly now: number }) {
-  const { at, endedAt = at, kind, level, href, action, symptoms = [] } = event
+  const { at, endedAt = at, kind, level, href, symptoms = [] } = event
+  // The advice of a finding that has ended may do harm by now.
+  const action = kind === 'finding' && endedAt !== null ? undefined : event.action
+  const folded = [action && 'What to do', symptoms.length > 0 && 'Symptoms'].filter(Boolean)
   const severity = { bad: 'Critical', warn: 'Warning', note: 'Note' }[level]
   return (
     <tr>
@@ -55,12 +59,13 @@ function Row({ event, now }: { readonly event: TimelineEvent; readonly now: numb
       <td class="wrap">
         <p>
           {eventText(event)} {event.count && `At least ${whole(event.count)} times. `}
+          {event.isResolved && <b>This no longer holds. </b>}
           {href === null ? null : <a href={href}>details</a>}
         </p>
-        {action === undefined ? null : (
+        {folded.length === 0 ? null : (
           <details>
-            <summary>{symptoms.length === 0 ? 'What to do' : 'What to do, and symptoms'}</summary>
-            <p>{visible(action)}</p>
+            <summary>{folded.length === 2 ? 'What to do, and symptoms' : folded[0]}</summary>
+            {action && <p>{visible(action)}</p>}
             {symptoms.map(symptom => (
               <p class="dim">{timed(symptom, at)}</p>
             ))}

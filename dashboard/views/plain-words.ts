@@ -36,7 +36,7 @@ export function plainReason(text: string): string {
 /** The text of an event. Of a line with several, such as an incident's, each is reworded. */
 export function plainEvent(text: string): string {
   return text.replace(
-    /(?<=(?:^|\. )Configuration \d+: ).*?(?=\. Configuration \d+: |$)/g,
+    /(?<=(?:^|[.:] )Configuration \d+: ).*?(?=\. Configuration \d+: |$)/g,
     plainCause,
   )
 }

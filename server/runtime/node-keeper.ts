@@ -153,7 +153,10 @@ export class NodeKeeper<Node extends Running> implements Running {
   }
 
   private onRefusal(error: unknown): void {
-    this.process.log('error', 'refuses to start', { reason: describe(error) })
+    this.process.log('error', 'refuses to start', {
+      event: 'startRefused',
+      reason: describe(error),
+    })
     this.isRefused = !isTransient(error)
     this.restartLater(error)
   }

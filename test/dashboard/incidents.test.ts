@@ -2,24 +2,27 @@ import { once } from 'node:events'
 import { serve } from '@hono/node-server'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { eventsAround, incidentsOf, storyOf } from '../../dashboard/model/incidents.ts'
+import { incidentsOf } from '../../dashboard/model/incidents.ts'
 import { creationText } from '../../dashboard/recorder/token-changes.ts'
 import { LOG_PAGE, logPageFor } from '../../ops/cluster-state/logged-lines.ts'
 import { RecentLog } from '../../ops/machine/agent/recent-log.ts'
 import { ALERTS } from '../../ops/monitoring/alerts/alert-rules.ts'
 import { unknown, verdictOf } from '../../ops/monitoring/alerts/findings/verdict.ts'
+import { isPlanned } from '../../ops/monitoring/health/planned-work.ts'
 import { readRecorded, withRecorded } from '../../ops/monitoring/health/recorded.ts'
 import { verdictText } from '../../ops/monitoring/health/verdict-text.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { DashboardTeam } from '../support/dashboard/dashboard-team.ts'
+import { clientList, steady } from '../support/dashboard/simulated-clients.ts'
 import { SimulatedDeployment } from '../support/dashboard/simulated-deployment.ts'
-import { fleetOf } from '../support/dashboard/simulated-fleet.ts'
+import { fleetOf, machineOf } from '../support/dashboard/simulated-fleet.ts'
 import { simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('incidents')
 const MINUTE = 60_000
+const START = 1_700_000_000_000
 const GONE = "a replica's directory has gone: restarting it empty"
 let stop = async () => []
 
@@ -41,7 +44,7 @@ async function get(rig: DashboardRig, path: string): Promise<string> {
 
 const json = async (rig: DashboardRig, path: string) => JSON.parse(await get(rig, path))
 
-/** What `shardctl health` prints for a healed cluster. The dashboard's verdict must say the same. */
+/** What `shardctl health` prints after the dashboard's scrape. The dashboard's verdict must say the same. */
 async function healthText(rig: DashboardRig): Promise<string> {
   const { verdict } = await json(rig, '/overview.json')
   const fetch = request => rig.dashboard.app.hono.fetch(request)
@@ -50,7 +53,7 @@ async function healthText(rig: DashboardRig): Promise<string> {
   const recorded = await readRecorded([`http://127.0.0.1:${server.address().port}`], TOKEN.reader)
   server.closeAllConnections()
   server.close()
-  const text = verdictText(withRecorded(verdictOf(verdict.at, [], verdict.headline), recorded))
+  const text = verdictText(withRecorded(rig.dashboard.services.reader.health.latest, recorded))
   assert.is(text, verdictText(verdict))
   return text
 }
@@ -114,20 +117,7 @@ test('a logged error that no rule knows is a note too', async () => {
   assert.match(await healthText(rig), note)
 })
 
-test('an incident names the client that was hurt', () => {
-  const event = (kind, at, text, href) => {
-    return { id: text, kind, level: 'warn', at, endedAt: at + MINUTE, text, href, gids: [] }
-  }
-  const events = [
-    event('finding', 20_000, 'Group 1 has a slow disk.', '/groups/1'),
-    event('finding', 10_000, 'stock: no write has succeeded.', '/clients?token=stock'),
-  ]
-  const [incident] = incidentsOf(events, 9 * MINUTE)
-  const { cause, clients } = storyOf(incident, eventsAround(incident, events), 9 * MINUTE)
-  assert.equal([cause, clients], ['Group 1 has a slow disk.', 'stock: no write has succeeded.'])
-})
-
-test('the standby tells an incident in five lines after the recording machine has died', async () => {
+test('the standby tells an incident after the recording machine has died', async () => {
   // Most machines still respond, so the dashboard does not doubt its view.
   const team = Object.assign(new DashboardTeam(), { cluster: simulated(12, 3) })
   stop = () => team.stop()
@@ -149,12 +139,16 @@ test('the standby tells an incident in five lines after the recording machine ha
   await team.run(15)
   const { story, level } = await json(second, `${href}.json`)
   assert.is(level, 'bad')
-  const down = 'Group 1 is down: no replica responds, and its 4 shards cannot be served.'
+  const silent = (replica: number, role: string) =>
+    `127.0.1.${replica}:4000 (last seen as ${role} of group 1) did not respond: not reachable.`
   assert.equal(story, {
-    cause: down,
-    time: 'From 2023-11-14 22:13:40 to 2023-11-14 22:14:12 UTC, for 32 s.',
-    clients: down,
-    changes: 'Configuration 3: join of group 3 by admin. 127.0.1.1:4000 restarted. And 3 more.',
+    harm: 'Group 1 is down: no replica responds, and its 4 shards cannot be served.',
+    time: 'From 2023-11-14 22:13:42 to 2023-11-14 22:14:12 UTC, for 30 s.',
+    clients: 'Every client with keys in group 1.',
+    cause: `${silent(1, 'leader')} ${silent(2, 'follower')} And 1 more.`,
+    changes: 'Configuration 3: join of group 3 by admin.',
+    done: '127.0.1.1:4000 restarted. 127.0.1.2:4000 restarted. And 1 more.',
+    ending: 'It ended after this: 127.0.1.1:4000 restarted.',
     logged: 'The agent on m1 logged “exiting after a fatal error error=EIO”.',
   })
 })
@@ -220,36 +214,246 @@ test("every client's changes of tokens are in the audit log and the timeline, on
   )
 })
 
-test('a lasting warning swallows no later incident, and a missed poll is none', () => {
-  const event = (text, from, to, kind = 'finding') => {
-    const endedAt = to && to * MINUTE
-    return { id: text, text, kind, level: 'warn', at: from * MINUTE, endedAt, gids: [], href: null }
-  }
-  const events = [
-    event('certificate', 0, null),
-    event('missed poll', 60, 60.1, 'node'),
-    event('replica down', 120, 120.2),
-    event('machine down', 120.2, 180),
-    event('repairing', 180, 185),
-    event('disk', 200, 201),
-    event('brief', 240, 240.1),
-    event('brief again', 241.9, 242),
-    event('frozen', 243, 250),
-  ]
-  const incidents = incidentsOf(events.reverse(), 300 * MINUTE)
+/** An event from one second to another; one that has no `to` is a moment. */
+function eventAt(from: number, to: number | null | undefined, text: string, fields = {}) {
+  const times = { at: START + 1000 * from, endedAt: to && START + 1000 * to }
+  const defaults = { kind: 'finding', level: 'warn', href: null, gids: [] }
+  return { id: `${text}@${from}`, text, ...times, ...defaults, ...fields }
+}
+
+const change = (at: number, text: string, fields = {}) =>
+  eventAt(at, undefined, text, { kind: 'machine', level: 'note', ...fields })
+const failedProbes = (from: number, to: number | null, gid = 1) =>
+  eventAt(from, to, `Reads through group ${gid} failed.`, {
+    kind: 'outage',
+    level: 'bad',
+    gids: [gid],
+  })
+const SILENT = { condition: 'ShardglassMachineSilent' }
+const REFUSED = { impact: 'failing', href: '/clients?token=shop' }
+
+/** A dashboard that has recorded these events, an hour after START. */
+function withEvents(events): DashboardRig {
+  const rig = stopping(new DashboardRig())
+  rig.nowMs = START + 60 * MINUTE
+  for (const event of events) rig.dashboard.services.recorder.eventLog.put(event)
+  return rig
+}
+
+/** `harm from-to title` of each incident, in seconds, newest first. */
+function outline(events): readonly string[] {
+  const second = (ms: number | null) => (ms === null ? '' : (ms - START) / 1000)
+  return incidentsOf(
+    events.toSorted((one, other) => other.at - one.at),
+    START + 300 * MINUTE,
+  ).map(({ harm, at, endedAt, text }) => `${harm} ${second(at)}-${second(endedAt)} ${text}`)
+}
+
+test('a lost majority is told from its outage, and not from the findings after the recovery', async () => {
+  const configuration = (num: number) => ({ id: `config/${num}@0`, kind: 'config' })
+  const rig = withEvents([
+    change(0, 'Machine m1 is admitted.'),
+    change(1, 'Configuration 1: membership change.', configuration(1)),
+    change(5, 'Configuration 2: join of group 1 by ann.', configuration(2)),
+    change(60, 'Machine m3 is drained for 30 min. By ann.'),
+    change(70, 'kv2-m4 restarted.', { kind: 'restart', gids: [2] }),
+    eventAt(80, 90, 'cron: sent 9 requests/s, and nothing since.', {
+      kind: 'client',
+      level: 'note',
+      href: '/clients?token=cron',
+    }),
+    eventAt(99, 400, 'kv1-m2 did not respond.', { kind: 'node', gids: [1] }),
+    failedProbes(100, 199),
+    eventAt(104, 198, 'No quorum on this side.', {
+      level: 'bad',
+      impact: 'failing',
+      condition: 'MinorityView',
+      clients: ['shop'],
+      action: 'Start m2.',
+    }),
+    change(150, 'kv1-m1 restarted.', { kind: 'restart', gids: [1] }),
+    change(190, 'Configuration 3: recover of group 1 by ann.', configuration(3)),
+    eventAt(201, null, 'Machine m2 is unreachable; all groups serve.', {
+      ...SILENT,
+      impact: 'failing',
+    }),
+  ])
+  const { incidents } = await json(rig, '/timeline.json?from=24h')
   assert.equal(
-    incidents.map(({ cause, at, endedAt }) => [
-      cause.text,
-      at / MINUTE,
-      endedAt && endedAt / MINUTE,
-    ]),
-    [
-      ['frozen', 240, 250],
-      ['disk', 200, 201],
-      ['machine down', 120, 185],
-      ['certificate', 0, null],
-    ],
+    incidents.map(({ text }) => text),
+    ['Group 1 did not serve for 99 s.'],
   )
+  assert.equal((await json(rig, `${incidents[0].href}.json`)).story, {
+    harm: 'No quorum on this side. Reads through group 1 failed.',
+    time: 'From 2023-11-14 22:15:00 to 2023-11-14 22:16:39 UTC, for 99 s.',
+    clients: 'Every client with keys in group 1. Findings name shop.',
+    cause: 'kv1-m2 did not respond.',
+    changes: 'Machine m3 is drained for 30 min. By ann.',
+    done: 'Configuration 3: recover of group 1 by ann. kv1-m1 restarted.',
+    ending:
+      'It ended after this: Configuration 3: recover of group 1 by ann. This lasted longer: Machine m2 is unreachable; all groups serve. kv1-m2 did not respond.',
+    logged: 'No further warning or error was collected.',
+  })
+  const page = await get(rig, incidents[0].href)
+  assert.match(page, /<h1>Outage of /)
+  assert.not.match(page, /is admitted|kv2-m4|cron|Start m2/)
+})
+
+test('an outage has its own title while a warning is open, and leads Recent events', async () => {
+  const later = [1_500, 2_000, 2_500].map(at => eventAt(at, at + 60, 'shop is refused.', REFUSED))
+  const events = [eventAt(0, null, 'Machine m4 is unreachable.', SILENT), failedProbes(600, 630)]
+  const rig = withEvents([...events, ...later])
+  assert.equal(outline(events), [
+    'outage 600-630 Group 1 did not serve for 30 s.',
+    'fault 0- Machine m4 is unreachable.',
+  ])
+  const [, recent] = (await get(rig, '/overview')).split('Recent events')
+  assert.match(recent, /Outage:<\/b> Group 1 did not serve for 30 s.*shop is refused/s)
+  assert.match(recent, 'Reads through group 1 failed.')
+})
+
+test('each incident has the title and the time of its gravest harm', () => {
+  const quorum = { level: 'bad', impact: 'failing', condition: 'ShardglassQuorumLost', gids: [1] }
+  const brief = [70, 140, 210, 280].map(at => eventAt(at, at + 40, 'kv1 does not respond.'))
+  const lost = eventAt(40, null, 'Writes may be lost.', { level: 'bad', impact: 'data' })
+  const cases = [
+    [brief, []],
+    [[{ ...failedProbes(0, 10), level: 'warn' }], []],
+    [[eventAt(0, null, 'It expires.', { condition: 'ShardglassCertificateExpiring' })], []],
+    [[eventAt(0, 600, 'kv1 was down for planned work.', { kind: 'node', level: 'note' })], []],
+    [[failedProbes(0, 58), ...brief], ['outage 0-58 Group 1 did not serve for 58 s.']],
+    [
+      [failedProbes(0, 30), eventAt(5, 35, 'No quorum.', quorum), failedProbes(90, 100)],
+      ['outage 0-100 Group 1 did not serve for 45 s.'],
+    ],
+    [
+      [failedProbes(0, 20, 0), failedProbes(0, 30)],
+      ['outage 0-30 Group 1 and the shardmasters did not serve for up to 30 s.'],
+    ],
+    [
+      [eventAt(0, 3_000, 'shop is refused.', REFUSED), failedProbes(10, 40)],
+      ['outage 10-40 Group 1 did not serve for 30 s.', 'clients 0-3000 shop is refused.'],
+    ],
+    [
+      [failedProbes(10, 40), lost],
+      ['clients 40- Writes may be lost.', 'outage 10-40 Group 1 did not serve for 30 s.'],
+    ],
+    [
+      [
+        eventAt(0, 200, 'No margin.'),
+        eventAt(200, 900, 'm2 is down.'),
+        eventAt(5_000, 5_200, 'Slow disk.'),
+      ],
+      ['fault 5000-5200 Slow disk.', 'fault 0-900 m2 is down.'],
+    ],
+  ]
+  for (const [events, expected] of cases) assert.equal(outline(events), expected)
+})
+
+test('an incident names the client that was hurt, and the fault that came first', async () => {
+  const rig = withEvents([
+    eventAt(0, 70, 'A disk is slow.'),
+    eventAt(10, 70, 'shop fails.', REFUSED),
+  ])
+  const { story } = await json(rig, `/incidents/${START + 10_000}.json`)
+  assert.equal([story.cause, story.clients], ['A disk is slow.', 'shop fails.'])
+})
+
+test("an incident's changes and events, and the timeline's lists, can be read to their end", async () => {
+  const tokens = Array.from({ length: 450 }, (_, at) =>
+    change(30 + at, `Token t${at}.`, { kind: 'token' }),
+  )
+  const outages = Array.from({ length: 12 }, (_, at) =>
+    failedProbes(500 + 200 * at, 510 + 200 * at),
+  )
+  const rig = withEvents([...tokens, ...outages])
+  const linkOf = (page: string, label: string): string | undefined =>
+    new RegExp(`href="([^"#]*)[^"]*"[^>]*>${label}<`).exec(page)?.[1].replaceAll('&amp;', '&')
+  const readAll = async (path: string | undefined, label: string, rows: RegExp) => {
+    const seen = new Set<string>()
+    while (path !== undefined) {
+      const page = await get(rig, path)
+      for (const [row] of page.matchAll(rows)) seen.add(row)
+      path = linkOf(page, label)
+    }
+    return seen.size
+  }
+  const incident = `/incidents/${outages[0].at}`
+  const changes = linkOf(await get(rig, incident), String.raw`all \d+ events`)
+  assert.is(await readAll(changes, 'Later events', /<p>Token t\d+/g), 450)
+  assert.is(await readAll(incident, 'Later events', /<p>(?:Token t\d+|Reads)/g), 451)
+  assert.is(await readAll('/timeline?from=24h', 'Older events', /<p>Token t\d+/g), 450)
+})
+
+test('the advice to switch a retired machine off ends with its readmission, for good', async () => {
+  const { deployment, rig, logs } = await deployed()
+  const machine = rig.cluster.fleet.machines[1]
+  const isAdvised = async () => {
+    await deployment.run(2)
+    await rig.dashboard.services.recorder.logs.polling
+    await deployment.run(2)
+    return (await get(rig, '/overview')).includes('switch it off')
+  }
+  machine.last = null
+  logs[1]('error', 'the cluster has refused this machine', {
+    event: 'machineRefused',
+    reason: 'm2 is retired: switch it off',
+  })
+  assert.ok(await isAdvised())
+  machine.last = machineOf(2).last
+  assert.not(await isAdvised())
+  assert.equal((await json(rig, '/timeline.json')).incidents, [])
+  assert.match(await get(rig, '/timeline'), /switch it off.*This no longer holds/)
+  deployment.kill('m2')
+  assert.not(await isAdvised())
+})
+
+test('a drained machine that is down is a note, until its drain ends', async () => {
+  const { deployment, rig } = await deployed()
+  rig.cluster.fleet.machines[1].drainedUntil = rig.nowMs + 5 * MINUTE
+  deployment.kill('m2')
+  await deployment.run(20)
+  const { verdict } = await json(rig, '/overview.json')
+  assert.equal(verdictText(verdict).split('\n'), [
+    'Good: All groups are serving during planned work.',
+    'Note: Machine m2 is drained, and down for maintenance. Stop no other machine until it is back.',
+  ])
+  const { events, incidents } = await json(rig, '/timeline.json')
+  assert.equal([incidents, events.filter(({ level }) => level !== 'note')], [[], []])
+  assert.ok(events.some(({ text }) => text === 'kv1-m2 was down for planned work.'))
+  await deployment.run(25)
+  assert.match((await json(rig, '/overview.json')).incidents[0].text, 'Machine m2 is unreachable')
+})
+
+test('a replica without a vote is planned work only while all three voters respond', () => {
+  const learner = { url: '', machine: 'm4', role: 'shardkv', gid: 1, replica: 3 }
+  const fleetWith = (silences: readonly number[], m4 = {}) => {
+    const fleet = fleetOf(4, {}, { m4 })
+    const members = silences.map((silentMicros, replica) => ({ replica, silentMicros }))
+    fleet.machines[0].last.replicas[1].observed = { role: 'leader', members }
+    return fleet
+  }
+  assert.ok(isPlanned(learner, fleetWith([0, 0, 0]), START))
+  assert.not(isPlanned({ ...learner, replica: 2 }, fleetWith([0, 0, 0]), START))
+  assert.not(isPlanned(learner, fleetWith([0, 0, 60e6]), START))
+  assert.not(isPlanned(learner, fleetWith([0]), START))
+  assert.not(isPlanned(learner, fleetWith([0, 0, 0], { silentMs: MINUTE }), START))
+})
+
+test('an outage comes first in the dashboard and in shardctl health, without notes on clients', async () => {
+  const { deployment, rig } = await deployed()
+  const traffic = (polls: number, clients: object) => {
+    rig.cluster.source.clients = async () => clientList(clients)
+    return deployment.run(polls)
+  }
+  await traffic(12, { cron: steady(12), stock: steady(4) })
+  await traffic(6, { cron: {}, stock: steady(4, { conflicts: 2 }), shop: steady(9) })
+  assert.match(await healthText(rig), /^Warning: stock: .*\nNote: .*cron/)
+  for (const url of deployment.urls[1].slice(1)) rig.cluster.statuses.delete(url)
+  await deployment.run(3)
+  const text = await healthText(rig)
+  assert.match(text, /^Critical: Group 1 has lost quorum.*\nWarning: stock: /s)
+  assert.not.match(text, /cron|shop/)
 })
 
 test.run()

@@ -121,7 +121,7 @@ export class ChangeReport {
     const since = Math.min(...changes.map(change => change.since))
     const causes = events(since - TOGETHER_MS, since + TOGETHER_MS)
       .filter(({ at, kind }) => Math.abs(at - since) <= TOGETHER_MS && !EFFECTS.includes(kind))
-      .filter(({ kind, level }) => kind !== 'log' || level === 'bad')
+      .filter(({ kind, level, isResolved }) => kind !== 'log' || (level === 'bad' && !isResolved))
       .sort((one, other) => Math.abs(one.at - since) - Math.abs(other.at - since))
       .map(({ text }) => text)
     const shown = [...new Set(causes)].slice(0, SHOWN.events)

@@ -313,7 +313,11 @@ export class Agent {
       return
     if (type === 'failed') log('warn', 'no shardmaster has accepted the report', { reason })
     else if (type === 'waiting') log('warn', 'waiting for admission', { reason })
-    else log('error', 'the cluster refuses this machine: running nothing', { reason })
+    else
+      log('error', 'the cluster refuses this machine: running nothing', {
+        event: 'machineRefused',
+        reason,
+      })
   }
 
   /** All that `act` depends on, as a text to compare. */

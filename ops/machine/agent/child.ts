@@ -169,7 +169,8 @@ export class Child {
     this.exits.onExit(exit)
     const restartMs = restartDelayMs(code, this.quickExits++)
     const fields = { process: name, restartMs }
-    if (isRefusal) log('error', 'a process refuses to start', { ...fields, lastLine })
+    if (isRefusal)
+      log('error', 'a process refuses to start', { ...fields, event: 'startRefused', lastLine })
     else log('warn', 'a process exited', { ...fields, exit: signal ?? code })
     this.restartTimer = setTimeout(() => this.start(), restartMs)
     onExit(exit)

@@ -86,7 +86,9 @@ export class HostLink {
 
   private onHello(protocol: number): void {
     if (protocol !== HOST_PROTOCOL)
-      return this.options.log('error', 'another release is installed now: restart the agent')
+      return this.options.log('error', 'another release is installed now: restart the agent', {
+        event: 'releaseChanged',
+      })
     this.sentPlan = ''
     void this.order({})
   }

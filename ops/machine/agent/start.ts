@@ -144,7 +144,10 @@ export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<Runn
   const server = await listen(options, routes)
   log('info', 'serving', { machine: machine.name, id: file.state.id })
   if (file.state.refusal !== null)
-    log('error', 'the cluster has refused this machine', { reason: file.state.refusal })
+    log('error', 'the cluster has refused this machine', {
+      event: 'machineRefused',
+      reason: file.state.refusal,
+    })
   run.onReload(() => agent.reload())
   agent.start()
   return {

@@ -39,6 +39,9 @@ export class OldVolumeCheck {
     this.refusedUntil = nowMs + REFUSAL_MS
     if (reason === before) return
     file.state = { ...file.state, refusal: reason, isOldVolume: true }
-    log('error', 'the cluster refuses this machine: running nothing', { reason })
+    log('error', 'the cluster refuses this machine: running nothing', {
+      event: 'machineRefused',
+      reason,
+    })
   }
 }
