@@ -1,7 +1,8 @@
 // The checks on every request: Host, origin, CSRF secret and role. Each `…Problem` function returns
 // an error message, or null if the check passes. routes/guards.ts applies them.
 
-import { type Role, roleProblem } from '../../server/http/gate/auth.ts'
+import { bytesOf } from '../../server/base/bytes.ts'
+import { keyProblem, type Role, roleProblem } from '../../server/http/gate/auth.ts'
 import { getCookie } from './cookie.ts'
 import { isSameSecret, type Session } from './session.ts'
 
@@ -60,9 +61,14 @@ export function accessProblem(
   return `This needs a token with the role ${wanted.role}; ${grant.name} has the role ${grant.role}.`
 }
 
-/** Whether the session has at least `role`. Pages use this to hide controls and data. */
+/** Whether the session has at least `role`. Pages use this to hide data and whole panels. */
 export function hasRole(session: Session, role: Role): boolean {
   return roleProblem(session.grant, role) === null
+}
+
+/** Whether the token's permissions let it write this key, and all that begin with it. */
+export function coversKey({ grant }: Session, key: string): boolean {
+  return keyProblem(grant, bytesOf(key), 'write') === null
 }
 
 export function sessionIdOf(headers: Headers, cookieName: string): string | undefined {

@@ -14,7 +14,7 @@ export type SizedList = KeyList & { readonly sizes: FolderSizes | null; readonly
 const SLOW_MS = 1_000
 const KEPT_MS = 60_000
 const KEPT_MAX = 100
-const LARGEST_SHOWN = 50
+export const LARGEST_SHOWN = 50
 
 export class FolderMeter {
   private readonly kept = new Map<string, Promise<FolderSizes>>()

@@ -35,6 +35,14 @@ export type KeyPast = {
   readonly problem: string | null
 }
 
+type PastQuery = {
+  readonly key: ByteString
+  /** Null starts at the newest change. */
+  readonly start: Position | null
+  /** Whether the diff of the first revision is shown to its end. */
+  readonly hasWholeDiff: boolean
+}
+
 const PAGE_REVISIONS = 10
 
 /** Sends each batch to one node, which forwards it and retries. */
@@ -74,7 +82,7 @@ export async function readChange(
 export async function readKeyPast(
   access: KeyAccess,
   client: KeyspaceClient,
-  { key, start }: { readonly key: ByteString; readonly start: Position | null },
+  { key, start, hasWholeDiff }: PastQuery,
 ): Promise<KeyPast> {
   const changes = await readPast(client, { key, start, take: PAGE_REVISIONS + 1, hasValues: true })
   const [first = null] = changes
@@ -91,11 +99,14 @@ export async function readKeyPast(
     const isCreation = change.entry.version === 1 && change.load === null
     const isOldest = at === changes.length - 1 && !isCreation
     const value = liveValue(change)
+    const isWhole = hasWholeDiff && at === 0
     return {
       ...change,
       write: writes.find(({ version }) => version === change.shardVersion) ?? null,
       isOldest,
-      diff: isOldest ? unmarked(value) : diffOf(liveValue(changes[at + 1]), value),
+      diff: isOldest
+        ? unmarked(value, isWhole)
+        : diffOf(liveValue(changes[at + 1]), value, isWhole),
     }
   })
   const older = changes[PAGE_REVISIONS]

@@ -17,10 +17,14 @@ const CONTEXT_LINES = 2
 /** A longer line is broken, so that a difference near its end is shown too. */
 const LINE = /[^\n]{1,300}|(?<=^|\n)(?=\n|$)/gu
 
+/** Ends a diff that is too long, unless it was asked for whole. */
+export const CUT: DiffLine = { mark: '…', text: 'further differences are not shown' }
+
 /** Null stands for an absent key. Returns null if a value is too large. */
 export function diffOf(
   before: Uint8Array | null,
   after: Uint8Array | null,
+  isWhole = false,
 ): readonly DiffLine[] | null {
   if (Math.max(before?.length ?? 0, after?.length ?? 0) > DIFF_BYTES_MAX) return null
   const all = compare(linesOf(before), linesOf(after))
@@ -29,15 +33,15 @@ export function diffOf(
     const near = all.slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1)
     if (near.every(({ mark }) => mark === ' ')) {
       if (shown.at(-1)?.mark !== '…') shown.push({ mark: '…', text: '' })
-    } else if (shown.length < SHOWN_LINES_MAX) shown.push(line)
-    else return [...shown, { mark: '…', text: 'further differences are not shown' }]
+    } else if (isWhole || shown.length < SHOWN_LINES_MAX) shown.push(line)
+    else return [...shown, CUT]
   }
   return shown.some(({ mark }) => mark !== '…') ? shown : []
 }
 
 /** A value whose predecessor is not known. No line is marked, since none need be new. */
-export function unmarked(value: Uint8Array | null): readonly DiffLine[] | null {
-  const lines = diffOf(null, value)
+export function unmarked(value: Uint8Array | null, isWhole = false): readonly DiffLine[] | null {
+  const lines = diffOf(null, value, isWhole)
   return lines?.map(line => (line.mark === '+' ? { ...line, mark: ' ' } : line)) ?? null
 }
 

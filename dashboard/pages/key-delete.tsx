@@ -195,7 +195,13 @@ function Preview({ target, preview, session }: PreviewProps & { readonly session
               </a>
             </li>
           ))}
-          {count.keys > examples.length ? <li class="dim">and more</li> : null}
+          {count.keys > examples.length ? (
+            <li>
+              <a href={listUrl({ prefix: target.prefix, delimiter: '', reverse: false })}>
+                and more
+              </a>
+            </li>
+          ) : null}
         </ul>
         <p class="dim">
           Keys are deleted in rounds, so keep the next page open until it ends. A key that is

@@ -3,6 +3,7 @@
 import { type HistoryResult, readKeyHistory } from '../../ops/cluster-state/key-history.ts'
 import { textOf } from '../../server/base/bytes.ts'
 import { isGeneratedLabel } from '../../server/client/locks/info.ts'
+import { coversKey } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import { type KeyLock, lockOfKey } from '../model/client-reader.ts'
 import type { SizedList } from '../model/folder-sizes.ts'
@@ -37,7 +38,7 @@ import {
 } from '../views/key-fields.tsx'
 import { HistoryPanel, LastWrite } from '../views/key-history.tsx'
 import { KeyBrowser } from '../views/key-list.tsx'
-import { KeyPath } from '../views/key-path.tsx'
+import { KeyPath, keyTitle, WholeName } from '../views/key-path.tsx'
 import { Csrf, Notice, Panel } from '../views/layout.tsx'
 import { LockFacts } from '../views/lock-panel.tsx'
 import { Offer } from '../views/offer.tsx'
@@ -48,6 +49,8 @@ type KeysModel = {
   readonly form: ValueForm
   /** Whether a JSON value is shown as it is stored, and not indented. */
   readonly isRaw: boolean
+  /** Whether a long value is shown to its end. */
+  readonly isWhole: boolean
   readonly found: KeyResult | null
   readonly lock: KeyLock | null
   readonly history: HistoryResult | null
@@ -78,7 +81,13 @@ export const keysPage = page<KeysModel>({
       return { ...EMPTY_MODEL, form, notice: { level: 'bad', text: key.problem }, draft: query }
     const notice = noticeOf(query)
     if (key === null) return { ...EMPTY_MODEL, form, notice, list: await loadList(context) }
-    return { ...(await loadKey(context, key)), form, isRaw: query.has('as'), notice }
+    return {
+      ...(await loadKey(context, key)),
+      form,
+      isRaw: query.has('as'),
+      isWhole: query.has('whole'),
+      notice,
+    }
   },
   json: ({ key, found, history, lock, written, notice, list }) => ({
     lock,
@@ -98,6 +107,7 @@ export const keysPage = page<KeysModel>({
 export const EMPTY_MODEL: KeysModel = {
   ...{ key: null, form: 'text', found: null, written: null, notice: null, draft: null, list: null },
   isRaw: false,
+  isWhole: false,
   history: null,
   lock: null,
 }
@@ -182,9 +192,11 @@ export function Keys({ model, session }: { readonly model: KeysModel; readonly s
           <a class="button" href="/keys/keyspace">
             etcd keyspaces
           </a>
-          <a class="button primary" href={`/keys/new?prefix=${encodeURIComponent(folder)}`}>
-            New key
-          </a>
+          {coversKey(session, folder.startsWith(root) ? folder : root) && (
+            <a class="button primary" href={`/keys/new?prefix=${encodeURIComponent(folder)}`}>
+              New key
+            </a>
+          )}
         </div>
       </div>
       <Scope grant={session.grant} />
@@ -199,9 +211,11 @@ export function Keys({ model, session }: { readonly model: KeysModel; readonly s
       ) : (
         <div class="halves">
           <ValuePanel model={{ ...model, key, found }} />
-          <Offer>
-            <Write model={{ ...model, key, found }} session={session} />
-          </Offer>
+          {coversKey(session, key) && (
+            <Offer>
+              <Write model={{ ...model, key, found }} session={session} />
+            </Offer>
+          )}
         </div>
       )}
       {model.history === null ? null : <HistoryPanel history={model.history} />}
@@ -240,10 +254,10 @@ type KeyModel = KeysModel & { readonly key: string; readonly found: KeyResult }
 type KeyProps = { readonly model: KeyModel }
 
 function ValuePanel({ model }: KeyProps) {
-  const { key, found, form, isRaw, lock } = model
+  const { key, found, form, isRaw, isWhole, lock } = model
   const isBareLock = lock?.holder && form === 'text' && isGeneratedLabel(lock.holder.value)
   return (
-    <Panel title={cut(visible(key), 200)}>
+    <Panel title={keyTitle(key)}>
       {found.isAbsent ? <p>Key not found.</p> : null}
       {model.history === null ? null : <LastWrite history={model.history} />}
       {found.problem !== null && !found.isAbsent ? (
@@ -251,7 +265,13 @@ function ValuePanel({ model }: KeyProps) {
       ) : null}
       {lock === null ? null : <LockFacts lock={lock} />}
       {found.value === null || isBareLock ? null : (
-        <ValueView value={found.value} form={form} isRaw={isRaw} url={keyUrl(key)} />
+        <ValueView
+          value={found.value}
+          form={form}
+          isRaw={isRaw}
+          isWhole={isWhole}
+          url={keyUrl(key)}
+        />
       )}
       <KeyDetails model={model} />
       <Offer>
@@ -272,6 +292,7 @@ function KeyDetails({ model }: KeyProps) {
     text === null ? '–' : <a href={href}>{text}</a>
   return (
     <dl class="facts">
+      <WholeName name={key} />
       {isPlain(key) ? null : (
         <>
           <dt>Key, encoded</dt>

@@ -165,7 +165,8 @@ async function load(context: PageContext, fields: URLSearchParams): Promise<Mode
       )
     }
     const start = positionIn(fields, 'at')
-    const past = await readKeyPast(await keyAccessOf(context), client, { key, start })
+    const query = { key, start, hasWholeDiff: fields.has('wholeDiff') }
+    const past = await readKeyPast(await keyAccessOf(context), client, query)
     return { ...empty, key, prefix: folderOf(key, DELIMITER), past }
   } catch (error) {
     return { ...empty, problem: problemOf(error) }

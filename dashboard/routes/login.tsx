@@ -57,7 +57,7 @@ async function openSession(
     connection: null,
   })
   if ('code' in grant) {
-    if (grant.code !== 'too-many-requests') return refuse(403, 'Invalid token.')
+    if (grant.code !== 'too-many-requests') return refuse(403, `Invalid token: ${grant.detail}.`)
     const text = 'Too many failed logins from this address. Try again in a minute.'
     const response = await refuse(429, text)
     response.headers.set('retry-after', '60')

@@ -2,8 +2,9 @@
 
 import { caveatsOf, keysText, marked } from '../../ops/cluster-state/sizes-text.ts'
 import { queryOf } from '../../server/client/bulk/list.ts'
+import { coversKey } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
-import type { FolderSizes, SizedList } from '../model/folder-sizes.ts'
+import { type FolderSizes, LARGEST_SHOWN, type SizedList } from '../model/folder-sizes.ts'
 import { sentence } from '../model/key-client.ts'
 import { isPlain, KEY_BYTES_MAX, keyFields, keyUrl } from '../model/key-form.ts'
 import { folderOf, type KeyList, listUrl } from '../model/key-listing.ts'
@@ -27,6 +28,9 @@ export function KeyBrowser({ list, session }: ToolsProps) {
       </div>
       {problem === null ? null : <Notice level="warn">{visible(sentence(problem))}</Notice>}
       <SearchNote list={list} />
+      {list.isBySize && (
+        <p class="search-note">{`The largest folders, at most ${LARGEST_SHOWN}. Sort by name for all folders and keys.`}</p>
+      )}
       {keys.length > 0 ? <KeyTable list={list} /> : null}
       {keys.length === 0 && problem === null && list.search === null ? (
         <Empty>{emptyText(list)}</Empty>
@@ -42,6 +46,7 @@ export function KeyBrowser({ list, session }: ToolsProps) {
 
 function emptyText({ prefix, root, after }: KeyList): string {
   if (after !== '') return 'There are no more keys.'
+  if (prefix === '') return 'There are no native keys. Keyspaces are listed apart.'
   return prefix === root ? 'There are no keys yet.' : 'There are no keys here.'
 }
 
@@ -88,9 +93,11 @@ function BulkActions({ list, session }: ToolsProps) {
         </a>
       ) : null}
       <ExportButton prefix={prefix} label={`Export ${exported}`} session={session} />
-      <a class="button" href={`/keys/delete?${queryOf({ prefix, delimiter })}`}>
-        {prefix === '' ? 'Delete by prefix…' : `Delete ${all}…`}
-      </a>
+      {coversKey(session, prefix) && (
+        <a class="button" href={`/keys/delete?${queryOf({ prefix, delimiter })}`}>
+          {prefix === '' ? 'Delete by prefix…' : `Delete ${all}…`}
+        </a>
+      )}
     </div>
   )
 }

@@ -8,9 +8,26 @@ type Place = ListView & { readonly root: string }
 
 /** Each link repeats the folders before it, so a very deep prefix would make a large page. */
 const PARENTS_MAX = 32
+const TITLE_MAX = 200
 
 export function KeyName({ name, max = 200 }: { readonly name: string; readonly max?: number }) {
   return <code class="key">{visible(cut(name, max))}</code>
+}
+
+/** A key's name as the title of its panel. */
+export function keyTitle(name: string): string {
+  return visible(cut(name, TITLE_MAX))
+}
+
+/** The whole name, in a list of facts, if it is too long for the title. */
+export function WholeName({ name }: { readonly name: string }) {
+  if (name.length <= TITLE_MAX) return null
+  return (
+    <>
+      <dt>Key</dt>
+      <dd class="mono">{visible(name)}</dd>
+    </>
+  )
 }
 
 /** Links to the folders on the way from the token's prefix to `place`. */

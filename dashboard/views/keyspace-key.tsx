@@ -6,10 +6,11 @@ import { keyText } from '../../server/telemetry/keys/key-text.ts'
 import type { Session } from '../auth/session.ts'
 import { KEYSPACE_PAGE, keyspaceUrl, placeFields, positionText } from '../model/keyspace-form.ts'
 import { type KeyPast, liveValue, positionOf, type Revision } from '../model/keyspace-reader.ts'
-import { DIFF_BYTES_MAX, type DiffLine } from '../model/value-diff.ts'
+import { CUT, DIFF_BYTES_MAX, type DiffLine } from '../model/value-diff.ts'
 import { bytes } from './format.ts'
-import { cut, visible } from './html.ts'
+import { visible } from './html.ts'
 import { HiddenFields } from './key-fields.tsx'
+import { keyTitle, WholeName } from './key-path.tsx'
 import { Csrf, Empty, Notice, Panel, Time } from './layout.tsx'
 import { ValueView } from './value-view.tsx'
 
@@ -39,16 +40,24 @@ export function KeyspaceKey(props: KeyProps) {
   const url = keyspaceUrl(name, { key })
   const value = liveValue(current)
   const form = query.get('as') === 'hex' ? 'hex' : 'text'
+  const lease = current?.entry.lease ? current.entry.lease.toString(16) : 'none'
   const oldest = next === null ? revisions.at(-1) : undefined
   return (
     <div class="halves">
-      <Panel title={cut(visible(keyText(key)), 200)}>
+      <Panel title={keyTitle(keyText(key))}>
         {value === null ? (
           <p>Key not found.</p>
         ) : (
-          <ValueView value={value} form={form} isRaw={query.has('as')} url={url} />
+          <ValueView
+            value={value}
+            form={form}
+            isRaw={query.has('as')}
+            isWhole={query.has('whole')}
+            url={url}
+          />
         )}
         <dl class="facts">
+          <WholeName name={keyText(key)} />
           {percentEncoded(key) === key ? null : (
             <>
               <dt>Key, encoded</dt>
@@ -58,7 +67,7 @@ export function KeyspaceKey(props: KeyProps) {
           <dt>Revision</dt>
           <dd>{current?.entry.modRevision ?? '–'}</dd>
           <dt>Lease</dt>
-          <dd>{current?.entry.lease ? current.entry.lease.toString(16) : 'none'}</dd>
+          <dd>{value === null ? '–' : lease}</dd>
         </dl>
       </Panel>
       <Panel title="History" class="key-history" note="back to the last compaction">
@@ -93,6 +102,8 @@ function beforeText({ load, isOldest }: Revision): string {
 
 function RevisionView(props: KeyProps & { readonly revision: Revision }) {
   const { entry, write, diff, load } = props.revision
+  const { name, key } = props.place
+  const at = positionText(positionOf(props.revision))
   const verb = load ? LOADS[load].verb : (['Deleted', 'Created'][entry.version] ?? 'Written')
   const unknown =
     entry.version === 0 ? 'the end of a lease, or an unknown token' : 'an unknown token'
@@ -115,6 +126,9 @@ function RevisionView(props: KeyProps & { readonly revision: Revision }) {
         </p>
       )}
       <Diff lines={diff} />
+      {diff?.at(-1) === CUT && (
+        <a href={`${keyspaceUrl(name, { key })}&at=${at}&wholeDiff=true`}>Show all differences</a>
+      )}
     </div>
   )
 }

@@ -9,6 +9,7 @@ import { ClientLink } from './client-table.tsx'
 import { plural, whole } from './format.ts'
 import { cut, visible } from './html.ts'
 import { Empty, Notice, Panel, Table } from './layout.tsx'
+import { Folded } from './long-list.tsx'
 
 const LABELS_SHOWN = 10
 
@@ -62,7 +63,7 @@ export function LockFacts({ lock }: { readonly lock: KeyLock }) {
   const { seen, waiters, waiting } = lock
   const name = seen?.holder ?? null
   const labels = waiters.map(({ value }) => value).filter(value => !isGeneratedLabel(value))
-  const shown = labels.slice(0, LABELS_SHOWN).map(label => visible(cut(label, 80)))
+  const listed = (some: readonly string[]) => some.map(label => visible(cut(label, 80))).join(', ')
   const tokens = seen?.waiters.length ? ` (${seen.waiters.join(', ')})` : ''
   return (
     <>
@@ -79,7 +80,8 @@ export function LockFacts({ lock }: { readonly lock: KeyLock }) {
         <dt>Queue</dt>
         <dd>
           {waiting === 0 ? 'empty' : `${plural(waiting, 'waiter')}${tokens}`}
-          {shown.length > 0 && `: ${shown.join(', ')}${waiting > shown.length ? ', …' : ''}`}
+          {labels.length > 0 && (labels.length < waiting ? ', among them ' : ': ')}
+          <Folded items={labels} shown={LABELS_SHOWN} view={listed} />
         </dd>
       </dl>
     </>

@@ -5,7 +5,7 @@ import { type FormattedJson, formatJson, JSON_DEPTH_MAX } from '../model/json-fo
 import { bytes } from './format.ts'
 import { visible } from './html.ts'
 
-/** Longer values are truncated on the page; the API returns them whole. */
+/** Of a longer value, the rest is shown on request. */
 const SHOWN_BYTES = 4_096
 
 export type ValueForm = 'text' | 'hex'
@@ -15,11 +15,13 @@ type ValueProps = {
   readonly form: ValueForm
   /** Show JSON as it is stored. */
   readonly isRaw: boolean
+  /** Show a long value to its end, as it is stored. */
+  readonly isWhole: boolean
   /** The URL of the key's page. */
   readonly url: string
 }
 
-export function ValueView({ value, form, isRaw, url }: ValueProps) {
+export function ValueView({ value, form, isRaw, isWhole, url }: ValueProps) {
   const isText = isUtf8(value)
   const json = isText ? formatJson(value.toString('utf8')) : null
   const formatted = json === 'too deep' ? null : json
@@ -32,6 +34,7 @@ export function ValueView({ value, form, isRaw, url }: ValueProps) {
       {label}
     </a>
   )
+  const all = <a href={`${url}&as=${shown === 'hex' ? 'hex' : 'text'}&whole=true`}>Show all</a>
   return (
     <>
       {isText && value.length > 0 ? (
@@ -42,9 +45,9 @@ export function ValueView({ value, form, isRaw, url }: ValueProps) {
         </nav>
       ) : null}
       {shown === 'json' && formatted !== null ? (
-        <JsonValue json={formatted} size={value.length} />
+        <JsonValue json={formatted} size={value.length} all={all} />
       ) : (
-        <StoredValue value={value} isHex={shown === 'hex'}>
+        <StoredValue value={value} isHex={shown === 'hex'} all={isWhole ? null : all}>
           {isText ? '' : ' It is not UTF-8 text, so it is shown as hexadecimal.'}
           {json === 'too deep'
             ? ` JSON is formatted only up to ${JSON_DEPTH_MAX} levels deep.`
@@ -55,7 +58,12 @@ export function ValueView({ value, form, isRaw, url }: ValueProps) {
   )
 }
 
-function JsonValue({ json, size }: { readonly json: FormattedJson; readonly size: number }) {
+function JsonValue(props: {
+  readonly json: FormattedJson
+  readonly size: number
+  readonly all: Child
+}) {
+  const { json, size, all } = props
   return (
     <>
       <pre class="json" tabindex={0}>
@@ -65,7 +73,7 @@ function JsonValue({ json, size }: { readonly json: FormattedJson; readonly size
       </pre>
       <p class="dim">
         {`${bytes(size)} of JSON, indented only for display.`}
-        {json.isCut ? ' Only its beginning is shown.' : ''}
+        {json.isCut && <> Only its beginning is shown. {all}.</>}
       </p>
     </>
   )
@@ -74,20 +82,24 @@ function JsonValue({ json, size }: { readonly json: FormattedJson; readonly size
 function StoredValue(props: {
   readonly value: Buffer
   readonly isHex: boolean
+  /** The link to the whole value; null shows that. */
+  readonly all: Child
   readonly children?: Child
 }) {
-  const { value, isHex, children } = props
-  const shown = value.subarray(0, SHOWN_BYTES)
-  const rest =
-    value.length > shown.length
-      ? ` The first ${bytes(shown.length)} of ${bytes(value.length)} are shown.`
-      : ''
+  const { value, isHex, all, children } = props
+  const shown = all === null ? value : value.subarray(0, SHOWN_BYTES)
+  const part = ` The first ${bytes(shown.length)} of ${bytes(value.length)} are shown. `
   return (
     <>
       <pre tabindex={0}>{isHex ? hexLines(shown) : visible(shown.toString('utf8'), true)}</pre>
       <p class="dim">
         {value.length === 0 ? 'The value is empty.' : `${bytes(value.length)}.`}
-        {rest}
+        {value.length > shown.length && (
+          <>
+            {part}
+            {all}.
+          </>
+        )}
         {children}
       </p>
     </>

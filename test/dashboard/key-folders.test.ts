@@ -7,6 +7,8 @@ import { request } from 'node:http'
 import { Readable } from 'node:stream'
 import { suite } from 'uvu'
 import { pairsIn } from '../../ops/shardctl/import/files.ts'
+import { ShardmasterClient } from '../../server/client/clerk.ts'
+import { hashToken } from '../../server/http/gate/auth.ts'
 import { startHttpServer } from '../../server/http/server.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { tabTo } from '../support/dashboard/browser.ts'
@@ -87,6 +89,7 @@ test('the largest folders come first on request', async () => {
   const names = namesIn(await get('/keys?order=size'))
   assert.deepEqual([names[0], names[1], names.at(-1)], ['many/', 'users/', 'tenant/'])
   assert.match(await get('/keys'), /href="[^"]*order=size">Largest folders/)
+  assert.match(await get('/keys?order=size'), /largest folders, at most 50\. Sort by name for all/)
 })
 
 test('a search finds beginnings, and otherwise any part of a name, page by page', async () => {
@@ -162,6 +165,39 @@ test('a prefix token works within its prefix, and learns and changes nothing out
     assert.doesNotMatch(page, /storefront/)
   }
   assert.equal(await clerk.count({ prefix: 'store' }), 4)
+})
+
+test('a token is offered no change of keys that it may only read', async () => {
+  const permissions = [
+    { access: 'readwrite', prefix: 'tenant/' },
+    { access: 'read', prefix: 'store/' },
+  ]
+  const masters = new ShardmasterClient({
+    shardmasters: cluster.access.shardmasters,
+    token: TOKEN.admin,
+  })
+  const record = { name: 'team', role: 'writer', permissions }
+  const { token } = await masters.tokens.create(record).finally(() => masters.close())
+  rig.auth.replaceTokens([...rig.tokens, { ...record, hash: hashToken(token) }])
+  logins.team = await rig.login(token)
+  await until('the token arrives', async () => namesIn(await get('/keys', 'team')).length > 0)
+  const offers = async (query: string) =>
+    (await get(`/keys?${query}`, 'team')).match(/Delete all|>Edit<|New key/g)
+  assert.deepEqual(await offers('prefix=tenant/'), ['New key', 'Delete all'])
+  assert.deepEqual(await offers('key=tenant/a'), ['New key', '>Edit<'])
+  assert.deepEqual([await offers('prefix=store/'), await offers('key=store/a')], [null, null])
+})
+
+test('a long name, a long value and the keys of a preview can be read to their ends', async () => {
+  const key = `long/\t${'k'.repeat(300)}end`
+  await clerk.put(key, JSON.stringify(numbered('v', 9_000)))
+  const page = await get(`/keys?key=${encodeURIComponent(key)}`)
+  assert.match(textOf(page), /… \(309 characters\).*Keylong\/\\u\{9\}k{300}end/s)
+  assert.doesNotMatch(page, /v18999/)
+  assert.match(await get(linkIn(page, 'Show all')), /v18999/)
+  const listed = await get(linkIn(await get('/keys/delete?prefix=many/'), 'and more'))
+  assert.deepEqual([namesIn(listed).length, listed.includes('Next page')], [50, true])
+  await clerk.delete(key)
 })
 
 test('an export is that of shardctl, and can be imported', async () => {
@@ -250,7 +286,10 @@ test('without scripts, the keyboard creates a key in an odd folder, exports it a
     assert.match(services.audit.newest(2)[1].result, /100,000 keys deleted, and more remain/)
   }))
 
-test('the pages fit a phone, and pass axe', () =>
-  checkPages(rig, ['/keys', '/keys?key=users/Ada', '/keys/new', '/keys/delete?prefix=store']))
+test('the pages fit a phone, also with a name of 111 characters, and pass axe', async () => {
+  const key = `users/${'W'.repeat(105)}`
+  await clerk.put(key, JSON_VALUE)
+  await checkPages(rig, ['/keys', `/keys?key=${key}`, '/keys/new', `/keys/delete?prefix=${key}`])
+})
 
 test.run()

@@ -280,6 +280,21 @@ test('a history is paged across deletions and large values, and ends at the comp
   assert.equal(json.revisions.find(one => one.isDeleted).revision, revisions[7])
 })
 
+test('a long diff can be read to its end, and a key that is absent has no lease', async () => {
+  await put('long-diff', 'first')
+  await put('long-diff', Array.from({ length: 300 }, (_, at) => `line ${at}`).join('\n'))
+  await remove('long-diff')
+  const html = await pageOf('long-diff')
+  assert.match(html, /Key not found.*<dt>Lease<\/dt><dd>–/)
+  assert.doesNotMatch(html, /line 299/)
+  const links = allIn(html, /href="([^"]+)">Show all differences/g)
+  const pages = await Promise.all(links.map(link => get(link.replaceAll('&amp;', '&'))))
+  assert.deepEqual(
+    pages.map(page => page.match(/[-+] line 299/g)),
+    [['- line 299'], ['+ line 299']],
+  )
+})
+
 test('in a browser, a key is found and reverted', async () => {
   const key = '/service/config'
   const config = ttl => JSON.stringify({ loop_wait: 10, ttl, postgresql: { use_slots: true } })
@@ -314,7 +329,9 @@ test('an imported or restored key is not shown as new, and no revert deletes it'
     await put('new', 'value')
     assert.match(await pageOf('new'), /Created\..*did not exist.*Revert: delete the key/)
   }
-  await checkPages(rig, [keyspaceUrl('default', { key: 'once' })])
+  const key = 'W'.repeat(111)
+  await loadKeys(keyspace, 'importing', { [key]: 1 })
+  await checkPages(rig, [keyspaceUrl('default', { key })])
 })
 
 test.run()
