@@ -6,8 +6,8 @@ import type { FleetAction } from '../../server/client/shardmaster/fleet.ts'
 import { plural } from '../views/format.ts'
 import { wholeParam } from './params.ts'
 
-/** `refoundGroup` belongs to a recovery, and `grow` has no form. */
-export type FormAction = Exclude<FleetAction, { op: 'refoundGroup' | 'grow' }>
+/** `refoundGroup` belongs to a recovery. */
+export type FormAction = Exclude<FleetAction, { op: 'refoundGroup' }>
 
 /** The fields that `parseAction` reads. */
 export const ACTION_FIELDS = ['op', 'name', 'for', 'gid', 'size', 'to', 'empty'] as const
@@ -37,6 +37,8 @@ export function parseAction(form: URLSearchParams): FormAction | string {
       if (to !== 'on' && to !== 'off') return 'Turn the balancer on or off.'
       if (to === 'off' || time === '') return { op, isOn: to === 'on', holdMs: null }
       return micros === null ? badTime : { op, isOn: true, holdMs: Math.ceil(micros / 1000) }
+    case 'grow':
+      return { op, gids: [], isOn: to !== 'off' }
     case 'addGroup':
       return parseGroup(gid, size)
     default:
@@ -75,6 +77,8 @@ export function actionText(action: FormAction): string {
       if (typeof action.holdMs !== 'number')
         return `turn the balancer ${action.isOn ? 'on' : 'off'}`
       return `balance with a hold of ${periodText(action.holdMs)}`
+    case 'grow':
+      return action.isOn ? 'let small groups grow' : 'keep the size of small groups'
     case 'addGroup': {
       const group = action.gid === null ? 'a group' : `group ${action.gid}`
       return `add ${group}${action.size === null ? '' : ` with ${plural(action.size, 'replica')}`}`

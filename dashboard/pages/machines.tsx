@@ -15,10 +15,12 @@ import {
 } from '../model/machine-summary.ts'
 import { usagePoint } from '../model/machine-usage.ts'
 import { type Headline, headlineOf, sentence, troublesOf } from '../model/machines.ts'
+import { type NextSteps, nextStepsOf } from '../model/next-steps.ts'
 import { clusterOf } from '../model/node-status.ts'
 import { RECORDED_RANGE, rangeOf } from '../model/time-range.ts'
 import { Missing, page } from '../page.ts'
 import type { Services } from '../services.ts'
+import { Advice } from '../views/advice.tsx'
 import { Changes } from '../views/change-editor.tsx'
 import { AddGroup, FleetForm, Readmit } from '../views/fleet-forms.tsx'
 import { ago, bytes, plural, time } from '../views/format.ts'
@@ -26,6 +28,7 @@ import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { healthyText, MachineCards, MachineGrid } from '../views/machine-cards.tsx'
 import { MachineTable } from '../views/machine-table.tsx'
+import { NextStepsPanel } from '../views/next-steps.tsx'
 import { Ignored } from '../views/search-fields.tsx'
 import { UsageCharts, type UsageHistory } from '../views/usage-charts.tsx'
 
@@ -37,6 +40,7 @@ type MachinesModel = {
   readonly fleet: FleetView | null
   readonly cluster: string | null
   readonly summaries: readonly MachineSummary[]
+  readonly nextSteps: NextSteps | null
 }
 
 /** With more machines, those in trouble come first and the full table is collapsed. */
@@ -54,6 +58,7 @@ async function modelOf({ reader, nowMs }: Services): Promise<MachinesModel> {
     fleet,
     cluster: clusterOf(view.nodes),
     summaries: machineSummaries(reader, groups),
+    nextSteps: nextStepsOf(reader),
   }
   if (error !== null || !Number.isFinite(at)) {
     const shown =
@@ -83,9 +88,12 @@ export const machinesPage = page<MachinesModel>({
     </>
   ),
   parts: {
-    state: ({ headline, fleet }) => (
+    state: ({ headline, fleet, nextSteps }) => (
       <>
-        <Notice level={headline.level}>{visible(headline.text)}</Notice>
+        <Notice level={headline.level}>
+          <Advice text={headline.text} page="/machines" />
+        </Notice>
+        {nextSteps !== null && <NextStepsPanel steps={nextSteps} />}
         {fleet !== null && <Pending fleet={fleet} />}
       </>
     ),
@@ -141,6 +149,11 @@ const PURPOSES: Readonly<Record<string, string>> = {
 }
 
 function Pending({ fleet: { applicants, work } }: { readonly fleet: FleetView }) {
+  const why = (reason: string) => (
+    <td class="wrap">
+      <Advice text={sentence(reason)} page="/machines" />
+    </td>
+  )
   const ranked = distinctWork(work).toSorted(
     (one, other) => WORK_ORDER.indexOf(one.state) - WORK_ORDER.indexOf(other.state),
   )
@@ -153,7 +166,7 @@ function Pending({ fleet: { applicants, work } }: { readonly fleet: FleetView })
               <tr>
                 <td>{visible(name)}</td>
                 <td class="warn">{state}</td>
-                <td class="wrap">{visible(sentence(reason))}</td>
+                {why(reason)}
               </tr>
             ))}
           </Table>
@@ -166,7 +179,7 @@ function Pending({ fleet: { applicants, work } }: { readonly fleet: FleetView })
               <tr>
                 <td class={state === 'blocked' ? 'bad' : ''}>{state}</td>
                 <td>{PURPOSES[purpose] ?? purpose.replace('-', ' ')}</td>
-                <td class="wrap">{visible(sentence(reason))}</td>
+                {why(reason)}
               </tr>
             ))}
           </Table>

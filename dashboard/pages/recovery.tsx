@@ -1,7 +1,9 @@
-// Disaster recovery of one group, or of the shardmasters: the preview of `shardctl recover`, and the
-// group's lost shards. Nothing here can be undone, so each action needs a typed confirmation.
+// Disaster recovery of one group, of the shardmasters, or of all that lack a majority: the preview of
+// `shardctl recover`, and the lost shards. Nothing here can be undone, so each action needs a typed
+// confirmation.
 
 import { createHash } from 'node:crypto'
+import { clusterProcedure } from '../../ops/procedures/recovery/cluster-recovery.ts'
 import type { ClusterAccess } from '../../ops/procedures/recovery/cluster-state.ts'
 import { lostIn, reopenShards } from '../../ops/procedures/recovery/group-recovery.ts'
 import {
@@ -14,14 +16,22 @@ import { chooseRecovery } from '../../ops/procedures/recovery/recovery-choice.ts
 import type { RecoveryRefusal } from '../../ops/procedures/recovery/recovery-preview.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Session } from '../auth/session.ts'
+import { sentence } from '../model/machines.ts'
+import { nextStepsOf } from '../model/next-steps.ts'
 import { wholeParam } from '../model/params.ts'
+import { remediesIn } from '../model/remedies.ts'
 import { type Action, errorText, Missing, type Outcome, type PageContext, page } from '../page.ts'
+import { Advice, Links } from '../views/advice.tsx'
 import { ranges } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Notice, Panel, Table } from '../views/layout.tsx'
+import { NextStepsPanel } from '../views/next-steps.tsx'
+
+/** A group's id, 0 for the shardmasters, or all groups that lack a majority. */
+type Scope = number | 'all'
 
 type RecoveryModel = {
-  readonly gid: number
+  readonly gid: Scope
   readonly recovery: Procedure | RecoveryRefusal
   readonly lost: readonly number[]
   /** Why nothing is offered until the operator has checked the other machines; else null. */
@@ -43,7 +53,7 @@ export const recoveryPage = page<RecoveryModel>({
     const doubt = context.services.reader.health.doubt()?.text
     if (doubt !== undefined && context.query.get('others') !== 'off')
       return { gid, recovery: { type: 'refused', detail: doubt }, lost: [], doubt }
-    const recovery = await chooseRecovery(accessOf(context), gid).catch(asRefusal)
+    const recovery = await procedureOf(context, gid).catch(asRefusal)
     return { gid, recovery, lost: await lostShardsOf(context, gid), doubt: null }
   },
   json: ({ gid, recovery, lost }) => ({
@@ -59,7 +69,9 @@ export const recoveryPage = page<RecoveryModel>({
         A last resort for lost disks: it can lose acknowledged writes, and cannot be undone.
       </p>
       {recovery.type === 'refused' ? (
-        <Notice level="note">{visible(`No recovery to preview: ${recovery.detail}`)}</Notice>
+        <Notice level={doubt === null ? 'note' : 'warn'}>
+          <Advice text={doubt ?? `No recovery to preview: ${recovery.detail}`} />
+        </Notice>
       ) : (
         <Panel title={recovery.title} note="a preview: nothing has changed yet" class="danger">
           <Preview procedure={recovery} />
@@ -73,10 +85,17 @@ export const recoveryPage = page<RecoveryModel>({
         </Panel>
       )}
       {doubt !== null && (
-        <p>
-          The others may still serve clients. Check each of them without relying on this machine's
-          network. <a href={`/groups/${gid}/recovery?others=off`}>They are switched off</a>
-        </p>
+        <>
+          <p>
+            The others may still serve clients. Check each of them without relying on this machine's
+            network. If their disks exist, start them instead: nothing is lost then.
+          </p>
+          <p>
+            <a class="button" href={`/groups/${gid}/recovery?others=off`}>
+              They are switched off
+            </a>
+          </p>
+        </>
       )}
       {lost.length === 0 ? null : (
         <Panel title="Lost shards" class="danger">
@@ -92,12 +111,22 @@ export const recoveryPage = page<RecoveryModel>({
           />
         </Panel>
       )}
-      <p>
-        <a href={`/groups/${gid}`}>Back to the group</a>
-      </p>
+      <Back gid={gid} />
     </div>
   ),
 })
+
+function Back({ gid }: { readonly gid: Scope }) {
+  return (
+    <p>
+      {gid === 'all' ? (
+        <a href="/">Back to the overview</a>
+      ) : (
+        <a href={`/groups/${gid}`}>Back to the group</a>
+      )}
+    </p>
+  )
+}
 
 function Preview({ procedure }: { readonly procedure: Procedure }) {
   const [head = [], ...rows] = procedure.table
@@ -122,7 +151,10 @@ function Preview({ procedure }: { readonly procedure: Procedure }) {
       {effects.length > 0 && <h3>What happens</h3>}
       <ul>
         {effects.map(line => (
-          <li>{emphasizeLosses(line)}</li>
+          <li>
+            {emphasizeLosses(line)}
+            <Links links={remediesIn(plainText(line))} />
+          </li>
         ))}
       </ul>
       {preconditions.map(line => (
@@ -141,7 +173,7 @@ type Verb = 'recover' | 'reopen'
 
 function Confirm(props: {
   readonly verb: Verb
-  readonly gid: number
+  readonly gid: Scope
   readonly consequences: unknown
   readonly label: string
   readonly session: Session
@@ -170,9 +202,12 @@ function Confirm(props: {
   )
 }
 
-export const recoverAction = confirmedAction('recover', (context, gid) =>
-  chooseRecovery(accessOf(context), gid),
-)
+function procedureOf(context: PageContext, gid: Scope): Promise<Procedure | RecoveryRefusal> {
+  const access = accessOf(context)
+  return gid === 'all' ? clusterProcedure(access) : chooseRecovery(access, gid)
+}
+
+export const recoverAction = confirmedAction('recover', procedureOf)
 
 export const reopenAction = confirmedAction('reopen', async (context, gid) => {
   const lost = await lostShardsOf(context, gid)
@@ -193,7 +228,7 @@ export const reopenAction = confirmedAction('reopen', async (context, gid) => {
 
 type Prepare = (
   context: PageContext,
-  gid: number,
+  gid: Scope,
 ) => Promise<Pick<Procedure, 'type' | 'title' | 'consequences' | 'run'> | RecoveryRefusal>
 
 /** An action that prepares the procedure again, and runs it only if it matches the preview. */
@@ -225,7 +260,7 @@ function confirmedAction(verb: Verb, prepare: Prepare): Action {
           ({ type }) => type,
         )
         await services.reader.refresh()
-        return outcomeOf(gid, result)
+        return outcomeOf(context, gid, result)
       } catch (error) {
         if (!(error instanceof ShardglassError)) throw error
         return failed(gid, error.status ?? 503, progress + errorText(error))
@@ -234,25 +269,30 @@ function confirmedAction(verb: Verb, prepare: Prepare): Action {
   }
 }
 
-function outcomeOf(gid: number, result: ProcedureResult): Outcome {
+function outcomeOf({ services }: PageContext, gid: Scope, result: ProcedureResult): Outcome {
   if (result.type === 'refused') return failed(gid, 409, result.detail)
+  const steps = nextStepsOf(services.reader, { isJustRecovered: result.steps !== undefined })
   const body = (
-    <>
+    <div class="recovery">
       <h1>{titleOf(gid)}</h1>
       {result.lines.map((line, index) => (
         <Notice level={result.type === 'done' && index === 0 ? 'ok' : 'warn'}>
-          {visible(line)}
+          <Advice text={sentence(line)} />
         </Notice>
       ))}
-      <p>
-        <a href={`/groups/${gid}`}>Back to the group</a>
-      </p>
-    </>
+      {steps !== null && <NextStepsPanel steps={steps} />}
+      {services.reader.fleet.isManaged && (
+        <p>
+          <a href="/machines">Follow the repair under Machines</a>
+        </p>
+      )}
+      <Back gid={gid} />
+    </div>
   )
   return { type: 'show', status: 200, section: 'nodes', title: titleOf(gid), body }
 }
 
-function failed(gid: number, status: number, text: string): Outcome {
+function failed(gid: Scope, status: number, text: string): Outcome {
   const body = (
     <>
       <h1>The recovery was not completed</h1>
@@ -265,9 +305,11 @@ function failed(gid: number, status: number, text: string): Outcome {
   return { type: 'show', status, section: 'nodes', title: 'Request failed', body }
 }
 
-async function lostShardsOf({ services }: PageContext, gid: number): Promise<readonly number[]> {
+async function lostShardsOf({ services }: PageContext, gid: Scope): Promise<readonly number[]> {
   const { nodes } = await services.reader.current()
-  return lostIn(nodes.filter(({ status, error }) => error === null && status?.gid === gid))
+  return lostIn(
+    nodes.filter(one => one.error === null && (gid === 'all' || one.status?.gid === gid)),
+  )
 }
 
 function accessOf({ services, session: { token } }: PageContext): ClusterAccess {
@@ -284,16 +326,18 @@ function asRefusal(error: unknown): RecoveryRefusal {
   }
 }
 
-function gidIn(text: string | null | undefined): number | null {
-  return wholeParam(text, 0, 2 ** 31 - 1)
+function gidIn(text: string | null | undefined): Scope | null {
+  return text === 'all' ? text : wholeParam(text, 0, 2 ** 31 - 1)
 }
 
-function titleOf(gid: number): string {
+function titleOf(gid: Scope): string {
+  if (gid === 'all') return 'Recovery of the cluster'
   return gid === 0 ? 'Recovery of the shardmasters' : `Recovery of group ${gid}`
 }
 
-function confirmationOf(verb: Verb, gid: number): string {
+function confirmationOf(verb: Verb, gid: Scope): string {
   if (verb === 'reopen') return 'reopen empty'
+  if (gid === 'all') return 'recover cluster'
   return gid === 0 ? 'recover shardmasters' : `recover group ${gid}`
 }
 

@@ -2,7 +2,6 @@
 // list of its symptoms, then the notes.
 
 import { momentText } from '../../ops/cluster-state/client-text.ts'
-import { logPageFor } from '../../ops/cluster-state/logged-lines.ts'
 import {
   type Finding,
   LEVEL_WORDS,
@@ -10,6 +9,8 @@ import {
 } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { summedSymptoms } from '../../ops/monitoring/health/symptoms.ts'
 import type { Note } from '../model/notes.ts'
+import { linksOf } from '../model/remedies.ts'
+import { Links } from './advice.tsx'
 import { plural } from './format.ts'
 import { visible } from './html.ts'
 import { timed } from './times.tsx'
@@ -18,7 +19,9 @@ import { timed } from './times.tsx'
 const CAUSES_SHOWN = 3
 
 export function VerdictView(props: { readonly verdict: Verdict; readonly notes: readonly Note[] }) {
-  const { at, headline, findings, notes } = props.verdict
+  const { at, headline } = props.verdict
+  const findings = props.verdict.findings.map(withEvidence)
+  const notes = props.verdict.notes.map(withEvidence)
   const [first, ...others] = findings.slice(0, CAUSES_SHOWN)
   const folded = findings.slice(CAUSES_SHOWN)
   return (
@@ -76,7 +79,7 @@ function Cause({ finding, id, now }: CauseProps) {
       <b class="mark">{LEVEL_WORDS[level]}</b>{' '}
       <div>
         <span class="cause">{timed(text)}</span> {timed(action)}
-        {linksOf(finding)}
+        <Links links={linksOf(finding)} />
         {now !== undefined && isDated && (
           <small class="since">{timed(` since ${momentText(finding.since, now)}`, now)}</small>
         )}
@@ -96,7 +99,7 @@ function Folded(props: { readonly summary: string; readonly findings: readonly F
         {props.findings.map(finding => (
           <li>
             {timed(finding.text)}
-            {linksOf(finding)}
+            <Links links={linksOf(finding)} />
           </li>
         ))}
       </ul>
@@ -110,20 +113,13 @@ function noteView(note: Note) {
       <b class="mark">{LEVEL_WORDS.note}</b>{' '}
       <div>
         {visible(note.text)}
-        {linksOf(note)}
+        <Links links={linksOf({ href: note.href, action: note.text })} />
       </div>
     </li>
   )
 }
 
-function linksOf({ href: details, runbook, recovery, action = '' }: Partial<Finding>) {
-  return Object.entries({ details, log: logPageFor(action), runbook, recovery }).map(
-    ([label, href]) =>
-      href ? (
-        <>
-          {' '}
-          <a href={href}>{label}</a>
-        </>
-      ) : null,
-  )
+/** A finding without a page of its own shows on its nodes, or else in the cluster's history. */
+function withEvidence(finding: Finding): Finding {
+  return { ...finding, href: finding.href ?? (finding.nodes.length > 0 ? '/nodes' : '/timeline') }
 }

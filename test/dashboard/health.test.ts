@@ -103,7 +103,7 @@ test('a cause comes with its action, links and folded symptoms, also on the page
   for (const url of urlsOf(2)) rig.cluster.statuses.delete(url)
   await later()
   const cause =
-    /Critical Group 2 is down.* Start .* details runbook recovery (since \S+ UTC )?2 symptoms.* Replica down: [^,]+, [^,]+, [^,]+\./
+    /Critical Group 2 is down.* Start .* details recovery runbook (since \S+ UTC )?2 symptoms.* Replica down: [^,]+, [^,]+, [^,]+\./
   assert.match(await told(), cause)
   assert.match(await textOf('/groups/2'), cause)
   assert.not.match(await textOf('/groups/1/-/findings'), 'Critical')

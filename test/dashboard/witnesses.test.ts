@@ -16,6 +16,8 @@ const MACHINES = ['m1', 'm2', 'm3', 'm4', 'm5']
 /** Every text, link and button that advises a step which can lose data. */
 const RISKY =
   /\brecover\b|refound|abandon|decommission|reopen|empty (directory|ones)|replace it|\/recovery|keep it switched off/i
+/** The one link to the recovery page that a minority gets. That page must offer nothing by itself. */
+const GUARDED_LINK = '<a href="/groups/all/recovery">recovery, if they are lost</a>'
 let observers: SimulatedObserver[] = []
 
 test.after.each(async () => {
@@ -72,9 +74,12 @@ test('on no side of any partition of five machines does a minority advise a step
     }
     if (side.length >= 3) return
     if (side.length > 0) assert.match(await pageOf(it, '/overview'), /since <time[^>]*>\d\d:\d\d/)
-    for (const path of ['/overview/-/health', '/nodes', '/network'])
-      assert.doesNotMatch(await pageOf(it, path), RISKY, `${side}: ${path}`)
-    for (const gid of [0, 1]) {
+    assert.ok((await pageOf(it, '/overview/-/health')).includes(GUARDED_LINK), `${side}`)
+    for (const path of ['/overview/-/health', '/nodes', '/network']) {
+      const page = (await pageOf(it, path)).replace(GUARDED_LINK, '')
+      assert.doesNotMatch(page, RISKY, `${side}: ${path}`)
+    }
+    for (const gid of [0, 1, 'all']) {
       const page = await pageOf(it, `/groups/${gid}/recovery`)
       assert.match(page, /cut off.*They are switched off/s)
       assert.doesNotMatch(page, /action="\/recovery/)

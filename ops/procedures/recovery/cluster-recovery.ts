@@ -62,11 +62,12 @@ async function run(
   }
   const lost = lostLines(await lostShards(access))
   const recovered = [masters?.survivor ?? [], preview.groups].flat()
+  const byHand = byHandLines(recovered)
   // What is left may need the new machines, as a group does that begins empty.
-  const strength = [...byHandLines(recovered), ...(await readStrengthSteps(access))]
+  const steps = await readStrengthSteps(access)
   if (problems.length > 0)
-    return { type: 'decided', lines: [...problems, ...lost, REPEAT, ...strength] }
-  return { type: 'done', lines: ['the cluster is available again', ...lost, ...strength] }
+    return { type: 'decided', lines: [...problems, ...lost, REPEAT, ...byHand], steps }
+  return { type: 'done', lines: ['the cluster is available again', ...lost, ...byHand], steps }
 }
 
 /** Returns null once they serve, and otherwise the result of the whole procedure. */

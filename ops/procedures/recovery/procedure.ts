@@ -55,5 +55,10 @@ export type ProcedureResult =
    * `done` means that the group serves again; `decided`, that the recovery is irreversible but
    * nothing is served yet.
    */
-  | { readonly type: 'done' | 'decided'; readonly lines: readonly string[] }
+  | {
+      readonly type: 'done' | 'decided'
+      readonly lines: readonly string[]
+      /** The commands that lead back to full strength. The dashboard offers buttons instead. */
+      readonly steps?: readonly string[]
+    }
   | { readonly type: 'refused'; readonly detail: string }

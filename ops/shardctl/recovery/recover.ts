@@ -82,7 +82,7 @@ export async function recover(
   const onProgress = (text: string) => session.isJson || say(text)
   const result = await procedure.run({ reason: flags.reason, onDecided, onProgress })
   if (result.type === 'refused') throw new UsageError(result.detail)
-  if (!session.isJson) say(result.lines.join('\n'))
+  if (!session.isJson) say([...result.lines, ...(result.steps ?? [])].join('\n'))
   return result.type === 'done' ? CODE.ok : CODE.unavailable
 }
 

@@ -288,7 +288,10 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
   ],
   keyspaces: ['test/etcd/disturbances.test.ts', 'test/etcd/largest-requests.test.ts'],
   imports: ['test/etcd/large-import.test.ts'],
-  observers: ['test/cluster/observers/survival.test.ts'],
+  observers: [
+    'test/cluster/observers/lost-majority.test.ts',
+    'test/cluster/observers/survival.test.ts',
+  ],
   upgrades: [
     'test/releases/machines.test.ts',
     'test/releases/unfinished-upgrade.test.ts',
