@@ -96,6 +96,18 @@ test('a replacement is one sentence: its store copy is no restart, and the old r
   assert.deepEqual(texts(), ['kv1-m4 joined and kv1-m3 left the voters of group 1.'])
 })
 
+test('a new replica at the address of a removed one has not restarted', async () => {
+  await poll()
+  const { config } = rig.cluster
+  rig.cluster.config = { ...config, num: 3, groups: { ...config.groups, 1: [A, B] } }
+  for (const url of [A, B, C]) change(url, { members: [{ replica: 0 }, { replica: 1 }] })
+  await poll()
+  rig.cluster.config = { ...config, num: 4 }
+  change(C, { uptimeSeconds: 0, incarnation: 'new' })
+  await poll()
+  assert.doesNotMatch(texts().join(), /restarted/)
+})
+
 test('the survivor of a forced recovery has not restarted without its data', async () => {
   await poll()
   change(A, { uptimeSeconds: 0, incarnation: 'new', formation: 'g' })
@@ -140,6 +152,9 @@ for (const release of RELEASES.slice(RELEASES.indexOf('78150234'))) {
       recorded.filter(({ id }) => !shown.events.some(one => one.id === id)),
       [],
     )
+    assert.ok(shown.incidents.length > 0)
+    for (const { href } of shown.incidents)
+      assert.equal((await rig.get(href, { cookie })).status, 200)
     assert.ok(shown.points.some(({ at }) => at < endedAt))
     assert.match(texts().join(), /kv1-m1 became leader of group 1, after \S+ while nothing was/)
   })

@@ -289,6 +289,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
   keyspaces: ['test/etcd/disturbances.test.ts', 'test/etcd/largest-requests.test.ts'],
   imports: ['test/etcd/large-import.test.ts'],
   observers: [
+    'test/cluster/machines/planned-work.test.ts',
     'test/cluster/observers/lost-majority.test.ts',
     'test/cluster/observers/survival.test.ts',
   ],
