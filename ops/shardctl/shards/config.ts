@@ -393,5 +393,5 @@ function weightLines({ weights }: PlanDetail): readonly string[] {
 function forecastLines({ forecast }: PlanDetail): readonly string[] {
   if (forecast === null) return []
   const { seconds, pauseMs } = forecast
-  return [`takes about ${seconds} s; requests for one shard wait for up to ${pauseMs} ms`]
+  return [`takes about ${seconds} s; requests for one shard wait for about ${pauseMs} ms`]
 }

@@ -8,6 +8,9 @@ import type { Pace } from '../wire/message.ts'
 
 type Load = keyof typeof USUAL_PACES
 
+/** The move of a small shard has a pause, but says nothing about the rate. */
+export type MeasuredPace = { readonly bytesPerSecond?: number; readonly pauseMicros: number }
+
 /** Reading, sending, deciding and applying a chunk takes about this many round trips. */
 const ROUND_TRIPS_PER_CHUNK = 4
 /**
@@ -19,24 +22,24 @@ const CHUNKS_PER_PAUSE = 2
 const SAMPLE_WEIGHT = 0.1
 
 export class RateEstimator {
-  private readonly means = new Map<Load, Pace>()
+  private readonly means = new Map<Load, MeasuredPace>()
   /** The mean round trip of a slot, µs; 0 if unknown. */
   private roundTripMicros = 0
 
   /** The expected rate of a handoff that starts now. */
   at(load: Load): Pace {
-    const rate = this.means.get(load) ?? this.expected(load)
+    const rate = { ...this.expected(load), ...this.means.get(load) }
     return load === 'idle' ? rate : { ...rate, hasClients: true }
   }
 
   /** Adds a finished handoff's rate to the mean, with a weight of one third. Null is ignored. */
-  note(load: Load, rate: Pace | null): void {
+  note(load: Load, rate: MeasuredPace | null): void {
     if (rate === null) return
-    const before = this.means.get(load) ?? rate
-    const mean = (one: number, other: number) => Math.round((2 * one + other) / 3)
+    const before = this.means.get(load)
+    const bytesPerSecond = meanOf(before?.bytesPerSecond, rate.bytesPerSecond)
     this.means.set(load, {
-      bytesPerSecond: mean(before.bytesPerSecond, rate.bytesPerSecond),
-      pauseMicros: mean(before.pauseMicros, rate.pauseMicros),
+      ...(bytesPerSecond !== undefined && { bytesPerSecond }),
+      pauseMicros: meanOf(before?.pauseMicros, rate.pauseMicros) ?? rate.pauseMicros,
     })
   }
 
@@ -58,4 +61,9 @@ export class RateEstimator {
       pauseMicros: Math.round(CHUNKS_PER_PAUSE * chunkMicros),
     }
   }
+}
+
+function meanOf(before: number | undefined, sample: number | undefined): number | undefined {
+  if (before === undefined || sample === undefined) return before ?? sample
+  return Math.round((2 * before + sample) / 3)
 }

@@ -9,10 +9,10 @@ import {
   COPY_END,
   type CopyCredit,
   type CopyPosition,
-  type Pace,
   type ReceiveResult,
 } from '../wire/message.ts'
 import { CopyWindow, isPast, isSamePosition } from './copy-window.ts'
+import type { MeasuredPace } from './rate-estimator.ts'
 
 const MS = 1000
 /** The longest pause that a destination can ask for. */
@@ -86,12 +86,14 @@ export class Transfer {
     this.beganAt = micros
   }
 
-  /** The transfer's rate; null if the shard was small, or this leader did not freeze it. */
-  rateAt(micros: number): Pace | null {
-    if (this.freezeAt === null || this.sentBytes < WHOLE_SHARD_BYTES) return null
+  /** The transfer's pause, and its rate unless the shard was small; null if another leader froze it. */
+  rateAt(micros: number): MeasuredPace | null {
+    if (this.freezeAt === null) return null
+    const pauseMicros = Math.round(micros - this.freezeAt)
+    if (this.sentBytes < WHOLE_SHARD_BYTES) return { pauseMicros }
     const seconds = Math.max(1, micros - this.beganAt) / 1e6
     const bytesPerSecond = Math.round(this.sentBytes / seconds)
-    return { bytesPerSecond, pauseMicros: Math.round(micros - this.freezeAt) }
+    return { bytesPerSecond, pauseMicros }
   }
 
   /** Starts over for a new copy, which an earlier leader's command may have begun. */

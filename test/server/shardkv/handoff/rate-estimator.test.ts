@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { USUAL_PACES } from '../../../../server/base/limits.ts'
 import { RateEstimator } from '../../../../server/shardkv/handoff/rate-estimator.ts'
+import { Transfer } from '../../../../server/shardkv/handoff/transfer.ts'
 
 const test = suite('rate estimator')
 
@@ -17,6 +18,16 @@ test('moves with and without client load are forecast separately', () => {
   paces.note('busy', { bytesPerSecond: 6_000, pauseMicros: 6_000 })
   assert.equal(paces.at('busy'), { bytesPerSecond: 4_000, pauseMicros: 8_000, hasClients: true })
   assert.equal(paces.at('idle'), { bytesPerSecond: 90_000_000, pauseMicros: 3_000 })
+})
+
+test("a small shard's move gives the pause, and leaves the rate as it was", () => {
+  const transfer = new Transfer({ config: 2, to: 2, replica: 0, window: undefined }, null, 0)
+  transfer.onFreeze(1_000)
+  const paces = new RateEstimator()
+  paces.note('idle', transfer.rateAt(701_000))
+  assert.equal(paces.at('idle'), { ...USUAL_PACES.idle, pauseMicros: 700_000 })
+  paces.note('idle', { bytesPerSecond: 3_000, pauseMicros: 100_000 })
+  assert.equal(paces.at('idle'), { bytesPerSecond: 3_000, pauseMicros: 500_000 })
 })
 
 function busyAfter(answers: readonly number[]): RateEstimator {
