@@ -1,5 +1,4 @@
-// The load of each group. Any node forwards any request, so what a group's nodes receive says
-// little about the work that the group does.
+// The load of each group. Any node forwards any request, so it counts for the shard's owner.
 
 import { SHARD_SERIES_MAX } from '../../server/telemetry/metrics/metric-family.ts'
 import type { ClusterReader } from './cluster-reader.ts'
@@ -10,7 +9,7 @@ export function isLoadByOwner({ view }: ClusterReader): boolean {
   return view.config !== null && view.config.shards.length <= SHARD_SERIES_MAX
 }
 
-/** Operations per second on the group's shards, or else the requests that its nodes receive. */
+/** Operations per second on the group's shards, or else the requests for them, failed ones too. */
 export function loadOf({ gid, assigned }: GroupView, reader: ClusterReader): number | null {
   const received = reader.metrics.of(gid).at(-1)?.requests ?? null
   if (received === null || !isLoadByOwner(reader)) return received

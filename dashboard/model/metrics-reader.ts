@@ -1,16 +1,16 @@
 // Derives the chart series (requests, latency, Paxos instances) from scrapes of the nodes'
 // `/metrics`. Keeps one point per group and scrape in memory, for 15 minutes.
 
-import type { EndingClass } from '../../ops/cluster-state/clients.ts'
 import { leadersIn } from '../../ops/cluster-state/model/leader.ts'
 import { keysOf } from '../../ops/cluster-state/node-status.ts'
 import { machineOf, type Scraped } from '../../ops/monitoring/alerts/scrape.ts'
 import { GAP_MS } from '../views/svg.ts'
+import { type GroupTraffic, type ScrapePair, trafficByOwner } from './group-traffic.ts'
 import { peakUsage, type UsageRow, usageOf } from './machine-usage.ts'
 import { isResponding, type NodeView } from './node-status.ts'
-import { type Counts, type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
+import { type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
 
-/** One group's activity between two scrapes. Values are null if the group did not respond. */
+/** One group's activity between two scrapes, with the requests for its shards. Null is unknown. */
 export type Point = {
   /** The time of the second scrape, ms since 1970. */
   readonly at: number
@@ -72,7 +72,7 @@ export class MetricsReader {
   private readonly last = new Map<number, GroupScrape>()
   private readonly seen = new Map<string, NodeScrape>()
   private readonly heats: Heat[] = []
-  private heatBefore: {
+  private previous: {
     readonly at: number
     readonly scrapes: ReadonlyMap<string, Scrape>
   } | null = null
@@ -137,18 +137,28 @@ export class MetricsReader {
     this.machines = peakUsage(rows)
   }
 
-  private addHeat(at: number, scrapes: ReadonlyMap<string, Scrape>): void {
-    const before = this.heatBefore
-    this.heatBefore = { at, scrapes }
-    if (before === null || at <= before.at || at - before.at > GAP_MS) return
-    const rates = shardRates(before.scrapes, scrapes, (at - before.at) / 1000)
-    this.heats.push({ since: before.at, at, rates })
+  /** Records the heat since the previous scrape, and returns the groups' traffic meanwhile. */
+  private addTraffic(
+    at: number,
+    nodes: readonly NodeView[],
+    scrapes: ReadonlyMap<string, Scrape>,
+  ): ReadonlyMap<number, GroupTraffic> {
+    const { previous } = this
+    this.previous = { at, scrapes }
+    if (previous === null || at <= previous.at || at - previous.at > GAP_MS) return new Map()
+    const seconds = (at - previous.at) / 1000
+    this.heats.push({
+      since: previous.at,
+      at,
+      rates: shardRates(previous.scrapes, scrapes, seconds),
+    })
     dropOld(this.heats, at)
+    return trafficByOwner(pairsOf(nodes, previous.scrapes, scrapes), seconds)
   }
 
   private add(nodes: readonly NodeView[], scrapes: ReadonlyMap<string, Scrape>): void {
     const at = this.nowMs()
-    this.addHeat(at, scrapes)
+    const traffic = this.addTraffic(at, nodes, scrapes)
     const gids = new Set(nodes.flatMap(({ status }) => (status === null ? [] : [status.gid])))
     for (const gid of gids) {
       const members = nodes.filter(({ status }) => status?.gid === gid)
@@ -157,19 +167,24 @@ export class MetricsReader {
       this.last.set(gid, { at, decided, scrapes })
       // An average over a long gap would not be the current rate.
       if (last === undefined || at <= last.at || at - last.at > GAP_MS) continue
-      this.push(gid, pointOf(members, { at, decided, scrapes }, last))
+      this.push(gid, { ...pointOf(members, { at, decided, scrapes }, last), ...traffic.get(gid) })
     }
-    this.addGaps(at, gids)
+    this.addGaps(at, gids, traffic)
   }
 
   /**
-   * Gives unresponsive groups an empty point, and forgets a group once all its points are empty.
+   * Gives each unresponsive group a point with only the requests that others have forwarded to it,
+   * and forgets a group once all its points are empty.
    */
-  private addGaps(at: number, answering: ReadonlySet<number>): void {
-    for (const [gid, points] of this.series) {
-      if (answering.has(gid)) continue
-      this.push(gid, { at, ...EMPTY_POINT })
-      if (points.some(({ instances }) => instances !== null)) continue
+  private addGaps(
+    at: number,
+    answering: ReadonlySet<number>,
+    traffic: ReadonlyMap<number, GroupTraffic>,
+  ): void {
+    for (const gid of new Set([...this.series.keys(), ...traffic.keys()]).difference(answering)) {
+      this.push(gid, { at, ...EMPTY_POINT, ...traffic.get(gid) })
+      const points = this.series.get(gid) ?? []
+      if (points.some(({ instances, requests }) => (instances ?? requests) !== null)) continue
       this.series.delete(gid)
       this.last.delete(gid)
     }
@@ -206,40 +221,30 @@ function shardRates(
   return rates
 }
 
-function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScrape): Point {
-  const elapsed = (now.at - last.at) / 1000
-  const pairs = members.flatMap(({ url }) => {
-    const [before, after] = [last.scrapes.get(url), now.scrapes.get(url)]
-    return before === undefined || after === undefined ? [] : [{ before, after }]
+function pairsOf(
+  nodes: readonly NodeView[],
+  earlier: ReadonlyMap<string, Scrape>,
+  later: ReadonlyMap<string, Scrape>,
+): readonly ScrapePair[] {
+  return nodes.flatMap(({ url, status }) => {
+    const before = earlier.get(url)
+    const after = later.get(url)
+    return status && before && after ? [{ gid: status.gid, before, after }] : []
   })
-  const requests = pairs.map(pair => operationsBetween(pair, 'requests'))
-  const failed = pairs.map(pair => operationsBetween(pair, 'failed'))
-  const refused = pairs.map(({ before, after }) => Math.max(0, after.refused - before.refused))
+}
+
+/** A point without the clients' requests. */
+function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScrape): Point {
+  const pairs = pairsOf(members, last.scrapes, now.scrapes)
   const leader = leadersIn(members)[0] ?? members[0]?.status
-  const shards = leader?.machine.shards ?? []
-  const rateOf = (kind: EndingClass): number | null => {
-    const counts = pairs.map(({ before, after }) =>
-      Math.max(0, (after.failures[kind] ?? 0) - (before.failures[kind] ?? 0)),
-    )
-    return pairs.length === 0 ? null : sum(counts) / elapsed
-  }
+  // A shard that is being copied to the group, or deleted there, counts at its other group.
+  const shards = (leader?.machine.shards ?? []).filter(
+    ({ phase }) => phase === 'serving' || phase === 'leaving',
+  )
   return {
+    ...EMPTY_POINT,
     at: now.at,
-    requests: pairs.length === 0 ? null : sum(requests) / elapsed,
-    failed: pairs.length === 0 ? null : sum(failed) / elapsed,
-    refused: pairs.length === 0 ? null : sum(refused) / elapsed,
-    rejected: rateOf('rejected'),
-    unserved: rateOf('unserved'),
-    dropped: rateOf('dropped'),
-    instances: Math.max(0, now.decided - last.decided) / elapsed,
-    p50: quantile(
-      0.5,
-      pairs.map(({ before, after }) => [before.latency, after.latency]),
-    ),
-    p99: quantile(
-      0.99,
-      pairs.map(({ before, after }) => [before.latency, after.latency]),
-    ),
+    instances: (1000 * Math.max(0, now.decided - last.decided)) / (now.at - last.at),
     sync: quantile(
       0.99,
       pairs.map(({ before, after }) => [before.sync, after.sync]),
@@ -248,21 +253,6 @@ function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScra
     bytes: sum(shards.map(({ bytes }) => bytes)),
     logBytes: leader?.log.bytes ?? 0,
   }
-}
-
-/**
- * Counts batches by their operations, because the Clerk batches by itself. A batch that is rejected
- * as a whole has no counted operations, so the number of batches is the lower bound.
- */
-function operationsBetween(
-  { before, after }: { readonly before: Scrape; readonly after: Scrape },
-  name: keyof Counts,
-): number {
-  const batches = after.batches[name] - before.batches[name]
-  const batched = after.batched[name] - before.batched[name]
-  const requests = after[name] - before[name]
-  // A restart resets the counters.
-  return requests < 0 || batches < 0 ? 0 : requests + Math.max(0, batched - batches)
 }
 
 function sum(numbers: readonly number[]): number {

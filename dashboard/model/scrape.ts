@@ -11,6 +11,13 @@ export type Buckets = ReadonlyMap<number, number>
 
 export type Counts = { requests: number; failed: number }
 
+/** The part of a node's traffic that was for one other group's shards. */
+export type Forwarded = {
+  /** Class → operations. */
+  readonly counts: Map<string, number>
+  readonly latency: Map<number, number>
+}
+
 export type Scrape = {
   /** Client requests completed. A batch counts once. */
   readonly requests: number
@@ -27,6 +34,8 @@ export type Scrape = {
   readonly batches: Counts
   /** The operations inside those batches. */
   readonly batched: Counts
+  /** By the owner's gid. Empty before release 0.7.0. */
+  readonly forwarded: ReadonlyMap<number, Forwarded>
   /** Shard → key operations; empty if the node does not count them by shard. */
   readonly shards: ReadonlyMap<number, number>
   /** The node's disk usage; null if it stores its data in memory. */
@@ -50,6 +59,8 @@ const BATCHED = 'shardglass_batch_operations_total'
 const REQUESTS = 'shardglass_requests_total'
 const FAILURES = 'shardglass_client_failures_total'
 const LATENCY = 'shardglass_request_duration_seconds_bucket'
+const FORWARDED = 'shardglass_forwarded_operations_total'
+const FORWARDED_LATENCY = 'shardglass_forwarded_duration_seconds_bucket'
 const BY_SHARD = 'shardglass_shard_operations_total'
 const SYNC = 'shardglass_wal_sync_duration_seconds_bucket'
 const DISK = {
@@ -66,6 +77,8 @@ export const DRAWN_SAMPLES: readonly string[] = [
   BATCHED,
   FAILURES,
   LATENCY,
+  FORWARDED,
+  FORWARDED_LATENCY,
   SYNC,
   BY_SHARD,
   ...Object.values(DISK),
@@ -82,6 +95,7 @@ export function scrapeOf(text: string): Scrape {
   const latency = new Map<number, number>()
   const sync = new Map<number, number>()
   const shards = new Map<number, number>()
+  const forwarded = new Map<number, Forwarded>()
   const unlabelled = new Map<string, number>()
   for (const { name, labelText, value } of parseSamples(text)) {
     if (name === REQUESTS && value === 0) continue
@@ -97,6 +111,8 @@ export function scrapeOf(text: string): Scrape {
       failures[kind] = (failures[kind] ?? 0) + value
     } else if (name === BATCHED) count(batched, code, value)
     else if (name === LATENCY) addTo(latency, le, value)
+    else if (name === FORWARDED || name === FORWARDED_LATENCY)
+      addForwarded(forwarded, parseLabels(labelText), value)
     else if (name === SYNC) addTo(sync, le, value)
     else if (name === BY_SHARD) addTo(shards, shard, value)
     else unlabelled.set(name, value)
@@ -108,6 +124,7 @@ export function scrapeOf(text: string): Scrape {
     batches,
     batched,
     latency,
+    forwarded,
     sync,
     shards,
     ...resourcesOf(unlabelled),
@@ -117,6 +134,19 @@ export function scrapeOf(text: string): Scrape {
 function count(counts: Counts, code: string | undefined, value: number): void {
   counts.requests += value
   if (FAILED.has(code)) counts.failed += value
+}
+
+function addForwarded(
+  all: Map<number, Forwarded>,
+  { owner, le, class: kind }: Readonly<Record<string, string | undefined>>,
+  value: number,
+): void {
+  const { counts, latency } = all.getOrInsertComputed(Number(owner), () => ({
+    counts: new Map(),
+    latency: new Map(),
+  }))
+  if (kind === undefined) addTo(latency, le, value)
+  else counts.set(kind, value)
 }
 
 function resourcesOf(values: ReadonlyMap<string, number>): Pick<Scrape, 'cpu' | 'memory' | 'disk'> {

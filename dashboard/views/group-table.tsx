@@ -14,7 +14,7 @@ type GroupProps = { readonly group: GroupView; readonly at: number }
 export const KEYS_COLUMN = [
   'Keys',
   'num',
-  'A keyspace counts as its rows: one for each key, and one for each revision of it that is kept',
+  'Until the leader has counted its keys, a keyspace counts as its rows, which include old revisions',
 ] as const
 
 const headOf = (load: string) =>
@@ -23,11 +23,7 @@ const headOf = (load: string) =>
     'Replicas',
     'Leader',
     [load, 'num'],
-    [
-      'Latency, p99',
-      'num',
-      'Of the requests that its nodes receive, including those that they forward',
-    ],
+    ['Latency, p99', 'num', 'Of the requests for its shards, whichever node received them'],
     ['Shards', 'num'],
     KEYS_COLUMN,
     ['Size', 'num'],

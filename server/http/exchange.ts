@@ -100,6 +100,8 @@ export abstract class Exchange implements Caller {
   grant: Grant | null = null
   /** The operation under which metrics count the request. */
   op: RequestOp = 'other'
+  /** The group that owns the request's key; null without one, or if nothing can be forwarded. */
+  owner: number | null = null
   /** How many requests this one counts as for its client: a batch counts by operation. */
   operations = 1
   /** The problems of the operations, if these have results of their own. */

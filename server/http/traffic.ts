@@ -10,6 +10,7 @@ import { classOf, type Ending } from './clients/endings.ts'
 import { Excesses } from './clients/excess.ts'
 import { FrontReports } from './clients/front-reports.ts'
 import type { HttpResponse } from './exchange.ts'
+import { ForwardedTraffic } from './forwarded.ts'
 import type { Grant } from './gate/auth.ts'
 import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
 import { ResponseBudget } from './responses/budget.ts'
@@ -80,6 +81,7 @@ type EndedRequest = RefusedRequest & {
   readonly mayChange: boolean
   readonly path: string
   readonly op: RequestOp
+  readonly owner: number | null
   /** ms of `performance.now()`. */
   readonly startedAt: number
   /** The size of the request body. */
@@ -127,6 +129,7 @@ export class Traffic {
   readonly watches = new Set<{ backlog(): WatchBacklog }>()
   readonly clients: ClientTable
   readonly fronts: FrontReports
+  readonly forwarded: ForwardedTraffic
   readonly excesses = new Excesses()
   /** The fronts' polls for changes that are in flight. */
   polls = 0
@@ -154,6 +157,7 @@ export class Traffic {
     this.inProcess = inProcess.add(this)
     this.responses = responses
     this.gid = gid
+    this.forwarded = new ForwardedTraffic(gid)
     this.clients = new ClientTable(gid !== 0)
     this.fronts = new FrontReports(this.clients, this.excesses)
     this.durations = new Map(REQUEST_OPS.map(op => [op, new ExemplarHistogram(LATENCY_SECONDS)]))
@@ -172,6 +176,7 @@ export class Traffic {
     this.bytesIn += heldBytes
     this.bytesOut += bytesOut
     count(this.codes.get(op), problem)
+    if (op !== 'batch') this.forwarded.count(request.owner, problem)
     if (problem === undefined || classOf(problem) !== 'refused')
       this.countClient(request, problem, bytesOut, nowMs)
     else this.clients.refuse(request, problem === 'forbidden', nowMs)
@@ -179,6 +184,7 @@ export class Traffic {
     const durations = this.durations.get(op)
     assert(durations !== undefined, 'all operations are counted')
     const seconds = (nowMs - startedAt) / 1000
+    this.forwarded.time(request.owner, seconds)
     if (slot === undefined || group !== this.gid) durations.add(seconds)
     else durations.addMarked(seconds, slot, nowMs)
   }
@@ -264,8 +270,13 @@ export class Traffic {
     }
   }
 
-  /** Counts one operation of a batch. */
-  batchOp(op: (typeof BATCH_OPS)[number], code: string | undefined): void {
+  /** Counts one operation of a batch. `owner` is as in `Exchange`. */
+  batchOp(
+    op: (typeof BATCH_OPS)[number],
+    code: ProblemCode | undefined,
+    owner: number | null,
+  ): void {
+    this.forwarded.count(owner, code)
     count(this.batchCodes.get(op), code)
   }
 

@@ -61,6 +61,47 @@ test('a host without an agent has charts too, with a gap where its counters rest
   assert.match(await textOf('/machines/127.9.0.4?from=5m'), /CPU – peak 50 %/)
 })
 
+test("requests count for the shard's owner, whichever group received them, also if it is silent", async () => {
+  const forwarded = (kind: string) => `forwarded_operations_total{owner="2",class="${kind}"}`
+  const slow = (name: string, labels: string) => ({
+    [`${name}_duration_seconds_bucket{${labels},le="0.008"}`]: 0,
+    [`${name}_duration_seconds_bucket{${labels},le="4"}`]: 2,
+    [`${name}_duration_seconds_bucket{${labels},le="+Inf"}`]: 2,
+  })
+  const counters = site.rig.cluster.metrics.get(site.urls[1][0])
+  const run = async (perSecond: Record<string, number>) => {
+    for (let poll = 0; poll < 3; poll++) {
+      for (const [series, rate] of Object.entries(perSecond))
+        counters[series] = (counters[series] ?? 0) + 10 * rate
+      await site.run(1)
+    }
+  }
+  await run({
+    'requests_total{op="put",code="ok"}': 9,
+    [forwarded('expected')]: 2,
+    ...slow('request', 'op="put"'),
+    ...slow('forwarded', 'owner="2"'),
+  })
+  for (const url of site.urls[2]) site.rig.cluster.statuses.delete(url)
+  await run({ 'requests_total{op="put",code="timeout"}': 5, [forwarded('failed')]: 5 })
+  const figures = async (query: string) =>
+    (await textOf(`/timeline?${query}`)).match(
+      /(?<=(?:Requests|Errors|p99) )(?:peak \S+|none|no data)/g,
+    )
+  assert.deepEqual(await figures('gid=1'), ['peak 7/s', 'none', 'no data'])
+  assert.deepEqual(await figures('gid=2'), ['peak 5/s', 'peak 5/s', 'peak 4'])
+  assert.deepEqual(await figures(''), ['peak 9/s', 'peak 5/s', 'peak 4'])
+})
+
+test("a group's keys leave out a shard that is still being copied to it", async () => {
+  const { statuses } = site.rig.cluster
+  const { machine } = statuses.get(site.urls[1][0])
+  const held = { ...machine.shards[0], keys: 7 }
+  machine.shards = [held, { ...held, shard: 1, phase: 'awaited', peer: 2 }]
+  await site.run(3)
+  assert.match(await textOf('/timeline?view=groups&gid=1'), /Keys peak 7 /)
+})
+
 test('every chart has a y axis, which ends at a round value', async () => {
   await site.run(4, { ...puts(170), 'shard_operations_total{shard="1"}': 5 })
   for (const path of ['/', '/timeline', '/timeline?view=groups', '/machines/m4']) {

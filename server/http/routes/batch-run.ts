@@ -199,8 +199,13 @@ export class BatchRun {
       for (const indexed of refused) this.record(indexed, refusal)
       return
     }
-    for (const { op } of refused) this.options.traffic.batchOp(op.name, refusal.code)
+    for (const { op } of refused) this.count(op, refusal.code)
     this.refusal = refusal
+  }
+
+  private count({ name, key }: BatchOp, code: ProblemCode | undefined): void {
+    const { traffic, describe } = this.options
+    traffic.batchOp(name, code, this.settings.isDirect ? null : describe(key).group)
   }
 
   /** Builds one request from the first operations of the chains. */
@@ -295,7 +300,7 @@ export class BatchRun {
   /** Records an operation's result. Returns whether the operation may still take effect. */
   private record({ op, index }: IndexedOp, opResult: BatchResult | Problem): boolean {
     const isRejected = 'code' in opResult
-    this.options.traffic.batchOp(op.name, isRejected ? opResult.code : undefined)
+    this.count(op, isRejected ? opResult.code : undefined)
     this.codes.add(isRejected ? opResult.code : undefined)
     this.countOutcome(op, isRejected ? opResult.code : undefined)
     if (!isRejected) {

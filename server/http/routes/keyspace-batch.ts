@@ -157,16 +157,17 @@ function responseOf(
     } as const
     return summaryOf({ id, calls, verdicts, isFailed: hasFailed, common }, exchange.batchCallers)
   }
+  if (isLoad) exchange.owner = group
   const trace = isLoad ? exchange.traced(hasFailed, summarize) : []
   if (reply?.type !== 'ok') {
     const context = { isRead: !isLogged(kind), isDirect, location }
     const failure = replyProblem(reply, outcome.isDefinite, context)
-    if (isLoad) for (const _ of calls) traffic.batchOp('etcd', failure.code)
+    if (isLoad) for (const _ of calls) traffic.batchOp('etcd', failure.code, group)
     return { ...failure, headers: [...failure.headers, ...location.headers, ...trace] }
   }
   for (const verdict of isLoad ? (verdicts ?? []) : []) {
     if (verdict === 'again') continue
-    traffic.batchOp('etcd', CODES[verdict])
+    traffic.batchOp('etcd', CODES[verdict], group)
     traffic.ran(shard, kind === 'read', false)
   }
   const { value, slot } = reply

@@ -142,6 +142,7 @@ function responseOf(
     const locations = of.items.map(({ key }) => describe(key))
     return locations.sort((one, other) => one.shard - other.shard)[0] ?? describe('')
   }
+  if (!of.isDirect) exchange.owner = coordinator().group
   const trace = exchange.traced(isFailed(reply, of.isDirect), () => {
     const outcome = reply?.type ?? 'timeout'
     const keys = () => of.items.map(({ key }) => ({ key, shard: describe(key).shard }))

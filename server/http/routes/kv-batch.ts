@@ -27,6 +27,7 @@ import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
 import { boundTo } from '../gate/labels.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
+import type { RequestSummary } from '../request-trace.ts'
 import { withinBudget } from '../responses/reservation.ts'
 import { contentHeaders, type Route } from '../route.ts'
 import { batchCallersOf } from '../spans/sampled-calls.ts'
@@ -95,9 +96,10 @@ async function handleBatch(
   })
   await batch.run(ops).finally(() => assigned?.release())
   const { results, isFailed, refusal } = batch
-  const trace = exchange.traced(isFailed || refusal !== null, () =>
-    batch.trace.summary(ops, options.describe, refusal),
-  )
+  const summarize = (): RequestSummary => batch.trace.summary(ops, options.describe, refusal)
+  const trace = exchange.traced(isFailed || refusal !== null, summarize)
+  // The batch's duration is that of its slowest group.
+  if (!routing.isDirect) exchange.owner = summarize().gid
   if (refusal !== null) return refusal
   const headers = withReplayHeader(exchange, batch.isReplayed, trace)
   const counted = countOutcomes(exchange, batch)

@@ -161,6 +161,7 @@ function execute(keyCall: KeyCall, submission: Submission): void {
           }),
         )
       }
+      exchange.owner = location.group
       countRun(options.traffic, isRead, reply, location.shard)
       const trace = exchange.traced(isFailed(reply, isDirect), () => ({
         op: isRead ? 'get' : request.write.op,

@@ -1,6 +1,7 @@
 // Metrics of the requests to a node's HTTP API, and their outcomes.
 
-import { endingsOf } from '../../http/clients/endings.ts'
+import { endingsOf, FAILURE_CLASSES } from '../../http/clients/endings.ts'
+import { COUNTED_OWNERS_MAX, TIMED_OWNERS_MAX } from '../../http/forwarded.ts'
 import { BATCH_OPS, GROUP_OPS, isTimed, REQUEST_OPS, RESPONSE_CODES } from '../../http/traffic.ts'
 import {
   counter,
@@ -67,6 +68,20 @@ export const REQUEST_FAMILIES = {
     op: BATCH_OPS,
     code: RESPONSE_CODES,
   }),
+  forwarded_operations_total: counter(
+    GROUPS,
+    "Requests and batched operations for another group's shards, by that group and the class of their result",
+    {
+      owner: { bound: 'group ids', max: COUNTED_OWNERS_MAX },
+      class: ['expected', ...FAILURE_CLASSES],
+    },
+  ),
+  forwarded_duration_seconds: histogram(
+    GROUPS,
+    LATENCY,
+    "The part of request_duration_seconds that was for another group's shards",
+    { owner: { bound: 'group ids', max: TIMED_OWNERS_MAX } },
+  ),
   operations_total: counter(GROUPS, "Key operations completed for this node's clients", {
     kind: ['read', 'write'],
   }),

@@ -32,6 +32,8 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
     ...lockSources(numbers.locks),
     ...keyspaceSources(numbers),
     batch_operations_total: () => outcomes(traffic.batchOps()),
+    forwarded_operations_total: () => forwardedOperations(traffic),
+    forwarded_duration_seconds: () => histogramsBy('owner', traffic.forwarded.durations),
     operations_total: () =>
       by('kind', [
         ['read', traffic.reads],
@@ -101,6 +103,13 @@ function servingShards({ shards }: ShardkvStatus, count: number): Iterable<Sampl
 
 function operations({ shardOps }: Traffic): Iterable<Sample> {
   return by('shard', shardOps.entries())
+}
+
+function* forwardedOperations({ forwarded }: Traffic): Iterable<Sample> {
+  for (const [owner, counts] of forwarded.counts) {
+    for (const [kind, value] of counts)
+      yield { labels: { owner: String(owner), class: kind }, value }
+  }
 }
 
 type HandoffName = Extract<keyof ShardkvSources, `handoff${string}`>

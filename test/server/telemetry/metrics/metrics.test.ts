@@ -7,6 +7,7 @@ import '../../../support/steady-clock.ts'
 import { spawnSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { shardOfKey } from '../../../../ops/cluster-state/key-shards.ts'
 import { FLEET_FAMILIES } from '../../../../server/telemetry/metrics/families-fleet.ts'
 import { CATALOG, type CatalogEntry } from '../../../../server/telemetry/metrics/metric-catalog.ts'
 import { PREFIX } from '../../../../server/telemetry/metrics/metric-family.ts'
@@ -28,6 +29,8 @@ const KEYS = Array.from({ length: 300 }, (_, index) => `key-${index}`)
 const OPEN_METRICS = { accept: 'application/openmetrics-text; version=1.0.0' }
 
 let cluster: TestCluster
+/** How many keys of group 2 were read through group 1, each once alone and once in a batch. */
+let forwardedKeys = 0
 /** Name of a node → what it exported after the work. */
 const exported = new Map<string, Exposition>()
 const texts = new Map<string, string>()
@@ -88,6 +91,14 @@ async function work(): Promise<void> {
   const masters = cluster.shardmasters()
   await masters.join(2, [cluster.node('kv2-0').url])
   await settled()
+  for (const key of KEYS.slice(0, 20)) assert.is(await ask('GET', `/v1/kv/${key}`), 200)
+  const body = JSON.stringify({ ops: KEYS.slice(0, 20).map(key => ({ op: 'get', key })) })
+  const json = { 'content-type': 'application/json' }
+  assert.is(await ask('POST', '/v1/batch', { body, headers: json }), 200)
+  const config = await masters.query(-1)
+  forwardedKeys = KEYS.slice(0, 20).filter(
+    key => config.shards[shardOfKey(key, config)] === 2,
+  ).length
   await masters.leave(2)
   await settled()
   const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' }
@@ -233,6 +244,8 @@ test('metric values match the operations that were run', async () => {
   assert.ok(all('reads_total', { path: 'quorum' }) >= KEYS.length)
   assert.is(sumOf(leader, `${PREFIX}shard_keys`), KEYS.length + 1)
   assert.ok(at('duplicate_requests_total') >= 1, 'a Clerk may have retried, too')
+  assert.is(at('forwarded_operations_total', { owner: '2', class: 'expected' }), 2 * forwardedKeys)
+  assert.ok([0, 1].includes(at('forwarded_duration_seconds_count', { owner: '2' }) - forwardedKeys))
   assert.is(at('paxos_is_leader'), 1)
   assert.is(at('paxos_members'), 3)
   assert.is(at('config_number'), 3)
