@@ -31,7 +31,10 @@ export function archiveSchemas(): Readonly<Record<string, unknown>> {
 }
 
 const PARAMETERS: Readonly<Record<string, object>> = {
-  gid: { schema: { type: 'integer', minimum: 0 }, description: 'group; 0: the shardmasters' },
+  gid: {
+    schema: { type: 'integer', minimum: 0 },
+    description: "group, for a request its shard's owner; 0: the shardmasters",
+  },
   shard: { schema: { type: 'integer', minimum: 0 } },
   config: { schema: { type: 'integer', minimum: 0 } },
   minMicros: { schema: { type: 'integer', minimum: 0 }, description: 'minimum duration, µs' },

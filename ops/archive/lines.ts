@@ -58,7 +58,10 @@ export function archivedSpan(span: OtlpSpan): ArchivedSpan {
 export function spanLine(span: OtlpSpan): SpanLine {
   const { traceId, spanId, name, startMicros, durationMicros, node, ...rest } = archivedSpan(span)
   const { gid, replica, status } = rest
+  const owner =
+    numberAt(span.attributes, ATTR.decidedGroup) ?? numberAt(span.attributes, ATTR.targetGroup)
   return {
+    ...(owner && owner !== gid ? { owner } : {}),
     ...{ traceId, spanId, name, startMicros, durationMicros, node, gid, replica, status },
     slot: numberAt(span.attributes, ATTR.slot),
     shard: numberAt(span.attributes, ATTR.shard),

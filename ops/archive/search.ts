@@ -2,11 +2,13 @@
 // known in advance, so a search by time leaves most segments unopened.
 
 import { existsSync } from 'node:fs'
-import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
+import {
+  LOOKUP_SPANS_MAX,
+  type RetentionClass,
+} from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import {
   type Filter,
-  LOOKUP_SPANS_MAX,
   newerFirst,
   SegmentReader,
   type SpanPosition,

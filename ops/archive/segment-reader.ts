@@ -2,7 +2,10 @@
 // writer thread may be appending to the file meanwhile.
 
 import type Database from 'better-sqlite3'
-import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
+import {
+  LOOKUP_SPANS_MAX,
+  type RetentionClass,
+} from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { COMMON_NAMES, type Db, openForReading } from './segment-schema.ts'
 import { traceKey } from './segment-writer.ts'
@@ -325,11 +328,6 @@ export class SegmentReader {
     return statement.all(...values)
   }
 }
-
-/**
- * The most spans returned for one trace, slot or handoff. A sender can put any number in a trace.
- */
-export const LOOKUP_SPANS_MAX = 2_000
 
 function isBelow(found: readonly SpanPosition[], limit: number, micros: number): boolean {
   return (found[limit - 1]?.startMicros ?? Number.NEGATIVE_INFINITY) > micros

@@ -226,6 +226,11 @@ export class SegmentWriter {
         case ATTR.group:
           gid = integerOrNull(value) ?? gid
           break
+        // A request is found under the group that owns its shard, which is 0 if there is none.
+        case ATTR.decidedGroup:
+        case ATTR.targetGroup:
+          gid = integerOrNull(value) || gid
+          break
         case ATTR.outcome:
           outcome = this.textId(value)
           break

@@ -131,6 +131,8 @@ export const spanLine = z.object({
   node: z.string(),
   gid: nullableInt,
   replica: nullableInt,
+  /** The group that owns a request's shard, if that is not the group of the node. */
+  owner: whole.optional(),
   slot: nullableInt,
   shard: nullableInt,
   config: nullableInt,
@@ -144,6 +146,11 @@ const page = {
   /** The search ran out of time, so there may be more results. */
   isPartial: z.boolean(),
 }
+
+/**
+ * The most spans returned for one trace, slot or handoff. A sender can put any number in a trace.
+ */
+export const LOOKUP_SPANS_MAX = 2_000
 
 export const traceAnswer = z.object({ traceId: z.string(), spans: z.array(archivedSpan) })
 export const instanceAnswer = z.object({ gid: whole, slot: whole, spans: z.array(archivedSpan) })
