@@ -10,9 +10,24 @@ import { queryArchive } from './archive-result.ts'
 import type { Phase } from './phases.ts'
 import type { Replay, Step } from './replay.ts'
 
-/** The election of a trace. A candidate may lose with a ballot before it wins with it. */
-export function electionIn(spans: readonly ArchivedSpan[]): ArchivedSpan | undefined {
+/** The address of an election's replay. Its trace alone does not identify it: see `electionIn`. */
+export function electionLink({
+  traceId,
+  spanId,
+}: Pick<ArchivedSpan, 'traceId' | 'spanId'>): string {
+  return `/elections/${encodeURIComponent(traceId)}?span=${encodeURIComponent(spanId)}`
+}
+
+/**
+ * The election with `spanId`, or else the one that was won. A candidate may lose with a ballot
+ * before it wins with it, and all those attempts share a trace.
+ */
+export function electionIn(
+  spans: readonly ArchivedSpan[],
+  spanId: string | null = null,
+): ArchivedSpan | undefined {
   const elections = spans.filter(({ name }) => name === SPAN.election)
+  if (spanId !== null) return elections.find(span => span.spanId === spanId)
   return elections.find(isWon) ?? elections.at(-1)
 }
 

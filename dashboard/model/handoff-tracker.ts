@@ -13,6 +13,8 @@ export type TrackedHandoff = {
   readonly to: number
   /** `waiting`: the source has not started. `arrived`: the destination has installed the shard. */
   readonly phase: 'waiting' | 'copying' | 'arrived'
+  /** Whether the source has reported. Otherwise `keys` and `bytes` are only what has arrived. */
+  readonly isSizeKnown: boolean
   readonly keys: number
   readonly bytes: number
   readonly sentKeys: number
@@ -93,6 +95,7 @@ export class HandoffTracker {
       known === undefined || elapsed <= 0 ? null : ((sentBytes - known.sentBytes) * 1000) / elapsed
     this.known.set(key, {
       ...found,
+      isSizeKnown: found.isSizeKnown || known?.isSizeKnown === true,
       keys: Math.max(found.keys, known?.keys ?? 0),
       bytes: Math.max(found.bytes, known?.bytes ?? 0),
       sentKeys,
@@ -148,6 +151,7 @@ function openHandoffs(view: ClusterView): readonly Reported[] {
           sent !== undefined || (isDestination && keys > 0) || known?.phase === 'copying'
             ? 'copying'
             : 'waiting',
+        isSizeKnown: isSource || known?.isSizeKnown === true,
         keys: Math.max(keys, known?.keys ?? 0),
         bytes: Math.max(bytes, known?.bytes ?? 0),
         sentKeys: Math.max(isDestination ? keys : (sent?.sentKeys ?? 0), known?.sentKeys ?? 0),

@@ -3,17 +3,26 @@
 
 import type { ArchiveClient } from '../../ops/archive/client.ts'
 import { groupsBy } from '../../server/base/group-by.ts'
-import type { HandoffLine, SpanLine } from '../../server/telemetry/otlp/archive-responses.ts'
+import type {
+  HandoffLine,
+  SpanLine,
+  SpansAnswer,
+} from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type RequestRow, type RowSources, rowsOf } from '../requests/rows.ts'
 import { type ArchiveResult, queryArchive } from './archive-result.ts'
 import type { TimeRange } from './time-range.ts'
 
+/** The first rows of a search, and whether it has covered its range. */
+export type Listed<Row> = Pick<SpansAnswer, 'next' | 'isPartial'> & {
+  readonly rows: readonly Row[]
+}
+
 /** Each list is newest first. */
 export type NotableTraces = {
-  readonly elections: ArchiveResult<readonly SpanLine[]>
-  readonly handoffs: ArchiveResult<readonly HandoffLine[]>
-  readonly requests: ArchiveResult<readonly Alike[]>
+  readonly elections: ArchiveResult<Listed<SpanLine>>
+  readonly handoffs: ArchiveResult<Listed<HandoffLine>>
+  readonly requests: ArchiveResult<Listed<Alike>>
 }
 
 /** Requests with the same cause and result, newest first. */
@@ -46,8 +55,19 @@ export async function notableTraces(
   )
   const alike = groupsBy(rows, row => `${row.isFailed} ${row.cause}`).slice(0, NOTABLE_SHOWN)
   return {
-    elections: { ...elections, value: elections.value?.spans ?? null },
-    handoffs: { ...handoffs, value: handoffs.value?.handoffs ?? null },
-    requests: { ...requests, value: requests.value && alike },
+    elections: listed(elections, ({ spans }) => spans),
+    handoffs: listed(handoffs, answer => answer.handoffs),
+    requests: listed(requests, () => alike),
+  }
+}
+
+function listed<Answer extends Omit<Listed<unknown>, 'rows'>, Row>(
+  found: ArchiveResult<Answer>,
+  rowsIn: (answer: Answer) => readonly Row[],
+): ArchiveResult<Listed<Row>> {
+  const { value } = found
+  return {
+    ...found,
+    value: value && { rows: rowsIn(value), next: value.next, isPartial: value.isPartial },
   }
 }

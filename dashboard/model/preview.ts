@@ -1,6 +1,7 @@
 // Previews a configuration change: the shardmasters' plan, plus blockers and warnings that follow
 // from which nodes respond.
 
+import type { ArchiveClient } from '../../ops/archive/client.ts'
 import { type Risks, risksOf } from '../../ops/cluster-state/model/change.ts'
 import { strengthOf, survivalAfter } from '../../ops/cluster-state/model/strength.ts'
 import { Names } from '../../ops/cluster-state/names.ts'
@@ -22,6 +23,7 @@ import type { ClusterView } from './cluster-view.ts'
 import { groupsOf } from './groups.ts'
 import { sentence } from './machines.ts'
 import { isResponding } from './node-status.ts'
+import { type RecentPauses, recentPauses } from './recent-pauses.ts'
 
 export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
   /** The requested change. The field's name is part of the page's JSON. */
@@ -39,11 +41,14 @@ export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
   readonly warnings: readonly string[]
   /** Why the change needs a typed confirmation; null if it needs none. */
   readonly danger: string | null
+  /** Empty if the plan has no forecast. */
+  readonly recentPauses: RecentPauses
 }
 
 export type PreviewInputs = {
   readonly view: ClusterView
   readonly shardmasters: ShardmasterClient
+  readonly archive: ArchiveClient | null
   /** Reads one node's status; null if the node does not respond. */
   readonly probe: (url: string) => Promise<NodeStatus | null>
 }
@@ -77,6 +82,7 @@ export async function previewOf(given: RequestedChange, inputs: PreviewInputs): 
     obstacles: [...(membership?.obstacles ?? []), ...findings.obstacles],
     warnings: [...new Set([...notes, ...planWarnings, ...findings.warnings])],
     danger: membership?.danger ?? dangerOf(wish),
+    recentPauses: plan.forecast ? await recentPauses(inputs.archive) : [],
   }
 }
 

@@ -1,7 +1,7 @@
 // Parses the filters of an archive search from a page's URL.
 
-import { timeOf } from '../../ops/archive/times.ts'
 import { wholeParam } from './params.ts'
+import { ARCHIVED_RANGE, rangeOf } from './time-range.ts'
 
 export type SearchFields = {
   readonly gid?: number | undefined
@@ -20,7 +20,10 @@ export type SearchFields = {
 const TEXT_MAX = 200
 
 /** Parses the filters. Invalid fields are dropped; `ignoredOf` lists them. */
-export function searchOf(query: URLSearchParams): SearchFields {
+export function searchOf(query: URLSearchParams, now: number): SearchFields {
+  const { fields } = rangeOf(query, now, ARCHIVED_RANGE)
+  const end = (name: 'from' | 'to'): string | undefined =>
+    fields[name] === query.get(name)?.trim() ? fields[name] || undefined : undefined
   const text = (name: string): string | undefined => {
     const value = query.get(name)?.trim() ?? ''
     return value === '' || value.length > TEXT_MAX ? undefined : value
@@ -37,8 +40,8 @@ export function searchOf(query: URLSearchParams): SearchFields {
     origin: text('origin'),
     outcome: text('outcome'),
     minMicros: ms > 0 && Number.isFinite(ms) ? Math.round(ms * 1000) : undefined,
-    from: text('from'),
-    to: text('to'),
+    from: end('from'),
+    to: end('to'),
     order: query.get('order') === 'slowest' ? 'slowest' : undefined,
     before: text('before'),
   }
@@ -47,15 +50,13 @@ export function searchOf(query: URLSearchParams): SearchFields {
 const NUMBERS = { gid: 'group', shard: 'shard', config: 'configuration' } as const
 
 /** Messages for the invalid filters, so that users do not assume that they were applied. */
-export function ignoredOf(query: URLSearchParams): readonly string[] {
-  const fields = searchOf(query)
+export function ignoredOf(query: URLSearchParams, now: number): readonly string[] {
+  const fields = searchOf(query, now)
   const typed = (name: string) => (query.get(name) ?? '').trim()
   const numbers = (['gid', 'shard', 'config'] as const)
     .filter(name => typed(name) !== '' && fields[name] === undefined)
     .map(name => `${NUMBERS[name]} “${typed(name).slice(0, 40)}”: expected an integer`)
-  const times = (['from', 'to'] as const)
-    .filter(name => typed(name) !== '' && timeOf(typed(name), 0) === null)
-    .map(name => `${name} “${typed(name).slice(0, 40)}”: expected a timestamp or an age such as 1h`)
+  const times = rangeOf(query, now, ARCHIVED_RANGE).ignored
   const minMs = typed('minMs')
   const isNumber = minMs === '' || Number(minMs) >= 0
   const text = `min. duration “${minMs.slice(0, 40)}”: expected a number of milliseconds`

@@ -10,6 +10,7 @@ import type { HandoffsAnswer } from '../../server/telemetry/otlp/archive-respons
 import { configTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { ArchiveResult } from '../model/archive-result.ts'
+import type { ClusterView } from '../model/cluster-view.ts'
 import { type ConfigDiff, diffOf } from '../model/config-diff.ts'
 import { groupsOf, isOutgoing } from '../model/groups.ts'
 import { type Arrivals, arrivalsOf, type TrackedHandoff } from '../model/handoff-tracker.ts'
@@ -18,17 +19,18 @@ import { clusterOf } from '../model/node-status.ts'
 import { causeText } from '../model/observations.ts'
 import { wholeParam } from '../model/params.ts'
 import { ignoredOf, type SearchFields, searchOf } from '../model/search.ts'
-import { ARCHIVED_RANGE } from '../model/time-range.ts'
+import { ARCHIVED_RANGE, rangeOf } from '../model/time-range.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
 import { DiffTable, MapAt, Slider, UndoLink } from '../views/config-views.tsx'
-import { micros, plural, time, whole } from '../views/format.ts'
+import { micros, plural, ranges, time, whole } from '../views/format.ts'
 import { HandoffList } from '../views/handoff-list.tsx'
 import { HandoffSearch, HandoffTable } from '../views/handoff-table.tsx'
 import { visible } from '../views/html.ts'
-import { GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
-import { Cancellation, Moves } from '../views/moves.tsx'
+import { Empty, GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { Cancellation, isListedWhole, Moves } from '../views/moves.tsx'
 import { Offer } from '../views/offer.tsx'
+import { type Address, Paged } from '../views/paged.tsx'
 import { plainCause, plainReason, plainReplicaChange } from '../views/plain-words.ts'
 import { Ignored } from '../views/search-fields.tsx'
 import { searchHandoffs } from './handoffs.tsx'
@@ -66,14 +68,15 @@ export const configs = page<ConfigsModel>({
   role: 'monitor',
   section: 'configs',
   title: () => 'Configurations',
-  // Without `show`, `to` is the number of a configuration. A search by configuration needs no range.
+  // Without `show`, `to` is the number of a configuration. A search by configuration or shard finds
+  // few handoffs, so the remembered range does not narrow it.
   range: query => (query.get('show') === 'handoffs' && isRanged(query) ? ARCHIVED_RANGE : null),
   async load(context) {
     const { services, session, query } = context
     const view = await services.reader.current()
     const moves = movesOf(services.reader.handoffs.list(), view)
     if (query.get('show') === 'handoffs' && hasRole(session, 'reader')) {
-      const search = searchOf(query)
+      const search = searchOf(query, services.nowMs())
       const history = { latest: view.config?.num ?? 0, lines: [], older: null, newer: null }
       return { ...history, moves, search, archived: await searchHandoffs(context, search) }
     }
@@ -88,7 +91,7 @@ export const configs = page<ConfigsModel>({
     configs: lines.map(({ config: { shards: _, ...config }, diff }) => ({ ...config, diff })),
     handoffs: archived?.value?.handoffs ?? null,
   }),
-  view: ({ latest, search }, { session, query }, part) => (
+  view: ({ latest, search }, { services, session, query }, part) => (
     <>
       <div class="heading-row">
         <h1>Configurations</h1>
@@ -101,32 +104,45 @@ export const configs = page<ConfigsModel>({
         </p>
       </div>
       {part('moves')}
-      {search !== null && <Ignored fields={ignoredOf(query)} />}
+      {search !== null && <Ignored fields={ignoredOf(query, services.nowMs())} />}
       {part('history')}
       <div class="filters">
-        {hasRole(session, 'reader') && <HandoffSearch fields={search ?? {}} />}
+        {hasRole(session, 'reader') && <HandoffSearch query={query} />}
         <CompareForm latest={latest} />
       </div>
     </>
   ),
   parts: {
-    moves: ({ moves }) =>
+    moves: ({ moves }, { services }) =>
       moves.length === 0 ? (
-        <p class="trace-summary">No handoffs in progress.</p>
+        <p class="trace-summary">{noMovesText(services.reader.view)}</p>
       ) : (
         <Moves moves={moves} />
       ),
-    history: (model, { session, services }) =>
+    history: (model, { session, services, query }) =>
       model.search === null || model.archived === null ? (
         <History {...model} names={services.reader.names} canUndo={hasRole(session, 'admin')} />
       ) : (
-        <HandoffTable found={model.archived} fields={model.search} />
+        <HandoffTable
+          found={model.archived}
+          fields={model.search}
+          range={rangeOf(query, services.nowMs(), ARCHIVED_RANGE)}
+        />
       ),
   },
 })
 
+function noMovesText(view: ClusterView): string {
+  const silent = groupsOf(view).filter(
+    ({ gid, isMember, answering }) => gid > 0 && isMember && answering === 0,
+  )
+  if (silent.length === 0) return 'No handoffs in progress.'
+  const gids = ranges(silent.map(({ gid }) => gid))
+  return `No handoff is reported, but ${silent.length === 1 ? `group ${gids} does` : `groups ${gids} do`} not respond.`
+}
+
 function isRanged(query: URLSearchParams): boolean {
-  return !query.get('config') || query.has('from') || query.has('to')
+  return !(query.get('config') || query.get('shard')) || query.has('from') || query.has('to')
 }
 
 async function loadHistory(context: PageContext): Promise<HistoryModel | Missing> {
@@ -210,6 +226,7 @@ function History(props: ConfigsModel & Named & { readonly canUndo: boolean }) {
   const { lines, older, newer, moves, archived, canUndo, names } = props
   return (
     <Panel title="History" note="a number opens its handoffs" class="config-history">
+      {archived !== null && <ArchiveNote result={archived} />}
       <Table label="Configurations" head={canUndo ? [...HISTORY_HEAD, 'Undo'] : HISTORY_HEAD}>
         {lines.map(({ config, diff, changes }) => (
           <tr>
@@ -225,7 +242,7 @@ function History(props: ConfigsModel & Named & { readonly canUndo: boolean }) {
             <td>{visible(text(config.cause.actor))}</td>
             <td class="wrap">{visible(plainReason(text(config.cause.reason)))}</td>
             <td>
-              <Groups config={config} />
+              <Groups config={config} shown={GROUPS_SHOWN} />
             </td>
             <td class="num">
               {diff === null ? (
@@ -257,16 +274,24 @@ function changesText(changes: readonly string[], names: Names): string {
 
 const GROUPS_SHOWN = 12
 
-function Groups({ config }: { readonly config: ConfigView }) {
+function Groups({
+  config,
+  shown = Number.POSITIVE_INFINITY,
+}: {
+  readonly config: ConfigView
+  readonly shown?: number
+}) {
   const gids = Object.keys(config.groups).map(Number)
   return (
     <>
-      {gids.slice(0, GROUPS_SHOWN).map(gid => (
+      {gids.slice(0, shown).map(gid => (
         <>
           <GroupTag gid={gid} />{' '}
         </>
       ))}
-      {gids.length > GROUPS_SHOWN ? `and ${gids.length - GROUPS_SHOWN} more` : ''}
+      {gids.length > shown && (
+        <a href={`/configs/${config.num}`}>{`and ${gids.length - shown} more`}</a>
+      )}
     </>
   )
 }
@@ -387,7 +412,15 @@ export const configPage = page<ConfigModel>({
   ),
   parts: {
     progress: model => <Progress {...model} />,
-    handoffs: model => <FinishedHandoffs {...model} />,
+    handoffs: (model, { services, query }) => {
+      const address = { path: `/configs/${model.config.num}`, query }
+      return (
+        <>
+          <OpenHandoffs {...model} address={address} />
+          <FinishedHandoffs {...model} address={address} now={services.nowMs()} />
+        </>
+      )
+    },
   },
 })
 
@@ -420,17 +453,56 @@ function Cause({ config, diff, changes, names }: ConfigModel & Named) {
 
 const MOVING_SHOWN = 100
 
+type Addressed = { readonly address: Address }
+
+/** The handoffs in progress, if `Moves` lists only some. */
+function OpenHandoffs({ moves, moving, address }: ConfigModel & Addressed) {
+  if (isListedWhole(moves)) return null
+  const open = moving.filter(({ phase }) => phase !== 'arrived')
+  return (
+    <Panel title="All handoffs in progress">
+      <Paged
+        name="handoffs"
+        rows={open}
+        size={MOVING_SHOWN}
+        address={address}
+        view={shown => <HandoffList moving={shown} />}
+      />
+    </Panel>
+  )
+}
+
 /** Without the archive's spans, lists the handoffs that the dashboard itself saw finish. */
-function FinishedHandoffs({ config, archived, moving }: ConfigModel) {
-  if (archived?.value?.handoffs.length)
-    return <HandoffTable found={archived} fields={{ config: config.num }} />
-  const arrived = moving.filter(({ phase }) => phase === 'arrived').slice(0, MOVING_SHOWN)
+function FinishedHandoffs({
+  config,
+  archived,
+  moving,
+  address,
+  now,
+}: ConfigModel & Addressed & { readonly now: number }) {
+  const arrived = moving.filter(({ phase }) => phase === 'arrived')
+  if (archived?.value?.handoffs.length) {
+    const range = rangeOf(new URLSearchParams(), now, ARCHIVED_RANGE)
+    return <HandoffTable found={archived} fields={{ config: config.num }} range={range} />
+  }
   return (
     <>
       {archived !== null && <ArchiveNote result={archived} />}
+      {archived?.problem === null && config.num > 1 && moving.length === 0 && (
+        <Empty>
+          The archive has no handoff of this configuration: its spans may have expired, or not have
+          arrived yet.
+        </Empty>
+      )}
       {arrived.length > 0 && (
         <Panel title="Finished handoffs" note="only those that the dashboard saw in progress">
-          <HandoffList moving={arrived} label="Shards that arrived" />
+          <Paged
+            name="arrivals"
+            rows={arrived}
+            size={MOVING_SHOWN}
+            address={address}
+            view={shown => <HandoffList moving={shown} label="Shards that arrived" />}
+          />
         </Panel>
       )}
     </>
@@ -471,7 +543,7 @@ function Progress(props: ConfigModel) {
           />
         </Panel>
       )}
-      <Moves moves={moves} shardsShown={MOVING_SHOWN} />
+      <Moves moves={moves} />
     </>
   )
 }
@@ -487,7 +559,7 @@ function Settled({
 }) {
   if (behind.length > 0) {
     return (
-      <Notice level="note">{`${plural(behind.length, 'group has', 'groups have')} not adopted configuration ${num} yet: ${behind.slice(0, 20).join(', ')}.`}</Notice>
+      <Notice level="note">{`${plural(behind.length, 'group has', 'groups have')} not adopted configuration ${num} yet: ${ranges(behind)}.`}</Notice>
     )
   }
   if (unsettled > 0)

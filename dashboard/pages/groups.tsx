@@ -1,6 +1,6 @@
 // The page of one group: its replicas, shards, recent instances and events.
 
-import type { HeldShard } from '../../ops/cluster-state/node-status.ts'
+import { type HeldShard, keysOf } from '../../ops/cluster-state/node-status.ts'
 import { replicaNames } from '../../ops/cluster-state/replica-names.ts'
 import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { type CallResult, callJson } from '../../server/client/connection/call-node.ts'
@@ -10,21 +10,25 @@ import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { addressesText } from '../model/change-form.ts'
+import { electionLink } from '../model/election.ts'
 import { type GroupView, groupName, groupsOf, shardsOf } from '../model/groups.ts'
 import { recentInstances } from '../model/live-instances.ts'
 import { groupNotes } from '../model/notes.ts'
 import { latestChanges, type Observation } from '../model/observations.ts'
 import { wholeParam } from '../model/params.ts'
+import { linkTo } from '../model/time-range.ts'
 import { type Action, Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
 import { ChangeForm, Changes } from '../views/change-editor.tsx'
 import { ChangeList } from '../views/change-list.tsx'
+import { ShardNumbers } from '../views/config-views.tsx'
 import { Findings } from '../views/findings.tsx'
-import { bytes, micros, plural, ranges, time, whole } from '../views/format.ts'
+import { bytes, micros, time, whole } from '../views/format.ts'
 import { KEYS_COLUMN } from '../views/group-table.tsx'
 import { visible } from '../views/html.ts'
 import { InstanceTable } from '../views/instance-table.tsx'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { Paged } from '../views/paged.tsx'
 import { plainTimelineText } from '../views/plain-words.ts'
 import { type Disks, disksOf, ReplicaTable } from '../views/replica-table.tsx'
 
@@ -43,17 +47,21 @@ export const groupPage = page<GroupModel>({
   role: 'monitor',
   section: 'nodes',
   title: ({ group }) => titleOf(group),
-  async load({ services, session, params }) {
+  async load({ services, session, params, query }) {
     const gid = wholeParam(params.gid, 0, 2 ** 31)
     const view = await services.reader.current()
     const group = groupsOf(view).find(found => found.gid === gid)
+    if (group === undefined && gid !== null && view.config === null)
+      return new Missing(503, 'No configuration is loaded yet: check the shardmasters.')
     if (group === undefined)
       return new Missing(404, 'No group with that number is in the configuration or known to run.')
     const { archive } = services.clients.of(session.token)
     const caller = { connections: services.connections, token: session.token }
     const [instances, timeline] = await Promise.all([
       recentInstances(caller, group, 15),
-      queryArchive(archive, client => client.timeline({ gid: group.gid, limit: 12 })),
+      queryArchive(archive, client =>
+        client.timeline({ gid: group.gid, limit: 12, before: query.get('before') || undefined }),
+      ),
     ])
     const events = latestChanges(services.recorder.events(0), 10, group.gid)
     const disks = disksOf(group, url => services.reader.metrics.diskOf(url))
@@ -97,7 +105,8 @@ export const groupPage = page<GroupModel>({
       <Findings findings={findings} notes={groupNotes(group, services.reader.fleet.isManaged)} />
     ),
     replicas: model => <ReplicaTable {...model} />,
-    shards: ({ group }) => (group.gid === 0 ? null : <ShardTable group={group} />),
+    shards: ({ group }, { query }) =>
+      group.gid === 0 ? null : <Shards group={group} query={query} />,
     tail: ({ group, instances }, { services: { reader } }) => (
       <Panel
         title="Recent instances"
@@ -110,11 +119,14 @@ export const groupPage = page<GroupModel>({
         )}
       </Panel>
     ),
-    events: ({ events, timeline }) => (
+    events: ({ group: { gid }, events, timeline }) => (
       <div class="halves">
-        <Panel title="Seen by this dashboard">
+        <Panel
+          title="Seen by this dashboard"
+          note={<a href={`/timeline?gid=${gid}&from=7d`}>all events</a>}
+        >
           {events.length === 0 ? (
-            <Empty>No changes observed yet.</Empty>
+            <Empty>No change was recorded in the last 7 days.</Empty>
           ) : (
             <ChangeList events={events} />
           )}
@@ -122,6 +134,9 @@ export const groupPage = page<GroupModel>({
         <Panel title="From the archive" note="elections, recoveries, snapshots, configurations">
           <ArchiveNote result={timeline} />
           <Timeline result={timeline} />
+          {timeline.value?.next && (
+            <a href={linkTo(`/groups/${gid}`, { before: timeline.value.next })}>Older</a>
+          )}
         </Panel>
       </div>
     ),
@@ -193,43 +208,56 @@ function Members(props: { readonly group: GroupView; readonly fleet: FleetView |
 
 const SHARDS_SHOWN = 300
 
-function ShardTable({ group }: { readonly group: GroupView }) {
-  const { held, assigned } = group
-  const shown = [...held].sort((one, other) => rank(one) - rank(other) || one.shard - other.shard)
+function Shards({ group, query }: Pick<GroupModel, 'group'> & Pick<PageContext, 'query'>) {
+  const { gid, held, assigned, answering, isPlaced } = group
+  const sorted = held.toSorted((one, other) => rank(one) - rank(other) || one.shard - other.shard)
+  const note = `${whole(shardsOf(group))} assigned, ${whole(answering === 0 ? null : held.length)} held`
+  const address = { path: `/groups/${gid}`, query }
   return (
-    <Panel title="Shards" note={`${whole(shardsOf(group))} assigned, ${whole(held.length)} held`}>
-      {held.length === 0 ? (
-        <Empty>
-          {assigned.length === 0
-            ? group.isPlaced
-              ? 'No shards assigned.'
-              : 'No configuration loaded yet.'
-            : `Assigned shards: ${ranges(assigned.slice(0, 100))}; the group does not report holding them.`}
-        </Empty>
+    <Panel title="Shards" note={note}>
+      {held.length > 0 ? (
+        <Paged
+          name="shards"
+          rows={sorted}
+          size={SHARDS_SHOWN}
+          address={address}
+          view={shown => <ShardTable held={shown} />}
+        />
       ) : (
-        <Table
-          label="Shards"
-          head={['Shard', 'Phase', KEYS_COLUMN, ['Size', 'num'], ['Since configuration', 'num']]}
-        >
-          {shown.slice(0, SHARDS_SHOWN).map(({ shard, phase, peer, keys, bytes: size, config }) => (
-            <tr>
-              <th scope="row">
-                <a href={`/shards/${shard}`}>{shard}</a>
-              </th>
-              <td>{phaseText(phase, peer)}</td>
-              <td class="num">{whole(keys)}</td>
-              <td class="num">{bytes(size)}</td>
-              <td class="num">
-                <a href={`/configs/${config}`}>{config}</a>
-              </td>
-            </tr>
-          ))}
-        </Table>
+        <Empty>
+          {answering === 0 ? 'Unknown: no replica responds.' : 'The group holds no shard.'}
+          {!isPlaced && ' No configuration is loaded yet.'}
+        </Empty>
       )}
-      {held.length > SHARDS_SHOWN ? (
-        <Empty>{`and ${plural(held.length - SHARDS_SHOWN, 'more')}`}</Empty>
-      ) : null}
+      {held.length === 0 && assigned.length > 0 && (
+        <div>
+          Assigned shards: <ShardNumbers shards={assigned} />
+        </div>
+      )}
     </Panel>
+  )
+}
+
+function ShardTable({ held }: Pick<GroupView, 'held'>) {
+  return (
+    <Table
+      label="Shards"
+      head={['Shard', 'Phase', KEYS_COLUMN, ['Size', 'num'], ['Since configuration', 'num']]}
+    >
+      {held.map(one => (
+        <tr>
+          <th scope="row">
+            <a href={`/shards/${one.shard}`}>{one.shard}</a>
+          </th>
+          <td>{phaseText(one.phase, one.peer)}</td>
+          <td class="num">{whole(keysOf(one))}</td>
+          <td class="num">{bytes(one.bytes)}</td>
+          <td class="num">
+            <a href={`/configs/${one.config}`}>{one.config}</a>
+          </td>
+        </tr>
+      ))}
+    </Table>
   )
 }
 
@@ -253,7 +281,14 @@ const NAMING_THEIR_NODE: readonly string[] = [SPAN.election, SPAN.leadership]
 
 function Timeline({ result: { value } }: { readonly result: ArchiveResult<TimelineAnswer> }) {
   if (value === null) return null
-  if (value.entries.length === 0) return <Empty>Nothing yet.</Empty>
+  if (value.entries.length === 0)
+    return (
+      <Empty>
+        {value.next === null
+          ? 'The archive has none.'
+          : 'None in the part of the archive that was searched.'}
+      </Empty>
+    )
   // The entry of a leader's term tells of its end.
   const dated = value.entries.map(entry => ({
     ...entry,
@@ -268,7 +303,9 @@ function Timeline({ result: { value } }: { readonly result: ArchiveResult<Timeli
       {dated.map(entry => (
         <li>
           <Time ms={entry.ms} text={time(entry.ms).slice(5)} />{' '}
-          <a href={`/traces/${entry.traceId}`}>{visible(entry.text)}</a>{' '}
+          <a href={entry.name === SPAN.election ? electionLink(entry) : `/traces/${entry.traceId}`}>
+            {visible(entry.text)}
+          </a>{' '}
           <span class="dim">{micros(entry.durationMicros)}</span>
         </li>
       ))}

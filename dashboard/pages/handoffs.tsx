@@ -18,6 +18,7 @@ import { visible } from '../views/html.ts'
 import { Notice, Panel, Table } from '../views/layout.tsx'
 import { MoveShard } from '../views/move-shard.tsx'
 import { Moves } from '../views/moves.tsx'
+import type { Address } from '../views/paged.tsx'
 import { SpanFigure, sideText } from '../views/span-figure.tsx'
 import { timed } from '../views/times.tsx'
 
@@ -76,7 +77,10 @@ export const handoffPage = page<HandoffModel>({
     const moves = movesOf(services.reader.handoffs.list(), services.reader.view).filter(
       ({ open }) => moving !== null && open.includes(moving),
     )
-    return { config, shard, moving, moves, spans: found.value?.spans ?? [], said: found }
+    const spans = found.value?.spans ?? []
+    const absence =
+      spans.length > 0 || moving !== null ? null : await absenceOf(context, config, shard)
+    return absence ?? { config, shard, moving, moves, spans, said: found }
   },
   view: ({ shard }, { services }, part) => (
     <>
@@ -86,14 +90,35 @@ export const handoffPage = page<HandoffModel>({
   ),
   // The heading is live too, since a later handoff may become the latest.
   parts: {
-    handoff: model => (
+    handoff: (model, { query }) => (
       <>
         <Heading {...model} />
-        <Handoff {...model} />
+        <Handoff {...model} address={{ path: `/handoffs/${model.config}/${model.shard}`, query }} />
       </>
     ),
   },
 })
+
+/** Null if the configuration has moved the shard, whether or not its handoff was traced. */
+async function absenceOf(
+  { services, session }: PageContext,
+  num: number,
+  shard: number,
+): Promise<Missing | null> {
+  const { configs } = services.clients.of(session.token)
+  for (const known of services.reader.view.recent) configs.put(known)
+  const [config, before] = await Promise.all([
+    configs.get(num),
+    num > 0 ? configs.get(num - 1) : null,
+  ])
+  if (config === null) return new Missing(404, `There is no configuration ${num}.`)
+  const owner = config.shards[shard]
+  if (owner === undefined)
+    return new Missing(404, `Shards are numbered 0 to ${config.shards.length - 1}.`)
+  // Configuration 1 assigns the shards for the first time, and a cancellation moves nothing.
+  const isMoved = num > 1 && config.cause.op !== 'cancelled' && before?.shards[shard] !== owner
+  return isMoved ? null : new Missing(404, `Configuration ${num} did not hand off shard ${shard}.`)
+}
 
 function titleOf({ config, shard }: HandoffModel): string {
   return config === null
@@ -125,7 +150,14 @@ function Heading(model: HandoffModel) {
   )
 }
 
-function Handoff({ config, moving, moves, spans, said: found }: HandoffModel) {
+function Handoff({
+  config,
+  moving,
+  moves,
+  spans,
+  said: found,
+  address,
+}: HandoffModel & { readonly address: Address }) {
   return (
     <>
       <Moves moves={moves} />
@@ -135,12 +167,12 @@ function Handoff({ config, moving, moves, spans, said: found }: HandoffModel) {
         </Panel>
       )}
       {found !== null && <ArchiveNote result={found} />}
-      {spans.length > 0 ? <Waterfall spans={spans} /> : null}
+      {spans.length > 0 ? <Waterfall spans={spans} address={address} /> : null}
       {spans.length === 0 && found?.problem === null ? (
         <Notice level="note">
           {config === null
             ? 'No handoff of this shard is recorded. Once it moves, its phases are shown here.'
-            : 'The archive has no spans for this handoff. Each side exports its span when it finishes.'}
+            : 'The archive has no spans for this handoff. Each side exports its span when it finishes, and old spans expire.'}
         </Notice>
       ) : null}
     </>
@@ -152,25 +184,40 @@ function Summary({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
   const largest = (name: string): number => Math.max(0, ...values(name).map(Number))
   const [pause, total] = [pauseOf(spans), lengthOf(spans)]
   const duration = durationFormat(total)
-  const waited = pause === null ? '' : `; clients waited for ${duration(pause)}`
-  const verb = values(ATTR.outcome).includes('cancelled') ? 'Cancelled after' : 'Took'
-  const size = `${plural(largest(ATTR.keys), 'key')} (${bytes(largest(ATTR.shardBytes))})`
+  const waited =
+    pause === null
+      ? '; how long clients waited is not known'
+      : `; clients waited for ${duration(pause)}`
+  const isCancelled = values(ATTR.outcome).includes('cancelled')
+  const sides = new Set(values(ATTR.side))
+  const size =
+    values(ATTR.shardBytes).length === 0
+      ? 'A shard of unknown size'
+      : `${plural(largest(ATTR.keys), 'key')} (${bytes(largest(ATTR.shardBytes))})`
   return (
     <p class="trace-summary">
-      <b>{`${verb} ${duration(total)}${waited}.`}</b>
+      <b>
+        {isCancelled
+          ? `Cancelled after ${duration(total)}.`
+          : `Took ${sides.size < 2 ? 'at least ' : ''}${duration(total)}${waited}.`}
+      </b>
       {` ${size} from group ${largest(ATTR.from)} to group ${largest(ATTR.to)}.`}
+      {sides.size < 2 && ' The archive has the span of only one side.'}
     </p>
   )
 }
 
-function Waterfall({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
+function Waterfall({
+  spans,
+  address,
+}: Pick<HandoffModel, 'spans'> & { readonly address: Address }) {
   const start = Math.min(...spans.map(({ startMicros }) => startMicros))
   const duration = durationFormat(lengthOf(spans))
   return (
     <>
       <Summary spans={spans} />
       <Panel title="Phases" note={timed(`from ${time(start / 1000)} UTC; notches mark events`)}>
-        <SpanFigure spans={spans} />
+        <SpanFigure spans={spans} address={address} />
       </Panel>
       <Panel title="Events">
         <Table label="Events" head={[['After', 'num'], 'Side', 'Node', 'What']}>
@@ -200,8 +247,6 @@ const EVENT_TEXTS: Readonly<Record<string, string>> = {
   swept: 'the source finished deleting its copy',
 }
 
-const EVENTS_SHOWN = 200
-
 function eventsOf(spans: readonly ArchivedSpan[]) {
   const all = spans.flatMap(({ node, attributes, events }) =>
     events.map(event => {
@@ -219,5 +264,5 @@ function eventsOf(spans: readonly ArchivedSpan[]) {
       }
     }),
   )
-  return all.sort((one, other) => one.at - other.at).slice(0, EVENTS_SHOWN)
+  return all.sort((one, other) => one.at - other.at)
 }

@@ -5,7 +5,7 @@ import { durationFormat } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
-import { groupName, groupsOf } from '../model/groups.ts'
+import { type GroupView, groupName, groupsOf } from '../model/groups.ts'
 import { instanceFromNodes, latestSlot } from '../model/live-instances.ts'
 import { wholeParam } from '../model/params.ts'
 import { instancePhases } from '../model/phases.ts'
@@ -76,6 +76,8 @@ async function instanceModel(context: PageContext): Promise<InstanceModel | Miss
   const slot = isLatest
     ? await latestSlot(caller, group, archive)
     : wholeParam(params.slot, 1, Number.MAX_SAFE_INTEGER)
+  if (isLatest && slot === null && group?.decided === null)
+    return new Missing(503, `No replica of ${group.name} responds, so its latest slot is unknown.`)
   if (gid === null || slot === null)
     return new Missing(
       404,
@@ -86,8 +88,7 @@ async function instanceModel(context: PageContext): Promise<InstanceModel | Miss
   const spans = stored.length > 0 ? stored : await instanceFromNodes(caller, group, slot)
   const leaders = spans.filter(({ name }) => name === SPAN.instance)
   const chosen = leaders.find(({ spanId }) => spanId === query.get('span')) ?? leaders.at(-1)
-  if (chosen === undefined)
-    return new Missing(404, absentText(found, gid, slot, group?.decided ?? null))
+  if (chosen === undefined) return absence(found, slot, group)
   const replay = replayOf(chosen, replicaNames(view, services.reader.names))
   return {
     ...{ gid, slot, span: chosen, replay, archived: found },
@@ -97,16 +98,20 @@ async function instanceModel(context: PageContext): Promise<InstanceModel | Miss
   }
 }
 
-function absentText(
+/** Without the archive, only a slot that is not decided yet is known not to exist. */
+function absence(
   found: ArchiveResult<unknown>,
-  gid: number,
   slot: number,
-  decided: number | null,
-): string {
-  if (decided !== null && slot > decided)
-    return `${groupName(gid)} has decided up to slot ${decided}.`
+  group: GroupView | undefined,
+): Missing {
+  if (group !== undefined && group.decided !== null && slot > group.decided)
+    return new Missing(404, `${group.name} has decided up to slot ${group.decided}.`)
   const why = found.problem ?? 'The archive has no trace of it.'
-  return `${why} Nodes keep only their newest instances, and slot ${slot} is not among them.`
+  const nodes =
+    group === undefined
+      ? 'No group with that number is in the configuration or known to run.'
+      : `Nodes keep only their newest instances, and none has reported slot ${slot}.`
+  return new Missing(found.problem === null ? 404 : 503, `${why} ${nodes}`)
 }
 
 function Neighbours({ gid, slot, decided }: InstanceModel) {
@@ -180,7 +185,6 @@ function Details({ gid, slot, span, others, replay }: InstanceModel) {
 
 const ONE_PHASE = 'accept only: an earlier prepare covers this slot'
 const NO_OP = ' A no-op changes no key: a leader decides one to begin its term, or to fill a gap.'
-const REQUESTS_SHOWN = 20
 
 function attributeOf(span: ArchivedSpan, name: string): string {
   const value = span.attributes[name]
@@ -204,14 +208,13 @@ function Requests({ span }: { readonly span: ArchivedSpan }) {
   const { links } = span
   return (
     <>
-      {links.slice(0, REQUESTS_SHOWN).map(({ traceId }) => (
+      {links.map(({ traceId }) => (
         <>
           <a class="mono" href={`/traces/${encodeURIComponent(traceId)}`}>
             {visible(traceId.slice(0, 12))}
           </a>{' '}
         </>
       ))}
-      {links.length > REQUESTS_SHOWN ? `and ${links.length - REQUESTS_SHOWN} more` : ''}
     </>
   )
 }

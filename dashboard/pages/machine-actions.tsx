@@ -9,6 +9,7 @@ import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../mode
 import { groupsOf } from '../model/groups.ts'
 import { drainEffect, drainNodes } from '../model/machine-drain.ts'
 import { sentence } from '../model/machines.ts'
+import { type RecentPauses, recentPauses } from '../model/recent-pauses.ts'
 import { digestOf, isOutdated, SHOWN_FIELD } from '../model/shown-plan.ts'
 import { stopBlockers } from '../model/stop-check.ts'
 import { type Action, errorText, Missing, page } from '../page.ts'
@@ -30,6 +31,7 @@ const SHARDS: Origin = { section: 'shards', href: '/shards' }
 type PlanModel = ActionResult & {
   readonly action: FormAction
   readonly estimate: JoinEstimate | null
+  readonly pauses: RecentPauses
 }
 
 export const fleetPlanPage = page<PlanModel>({
@@ -42,7 +44,7 @@ export const fleetPlanPage = page<PlanModel>({
     if (typeof asked === 'string') return new Missing(400, asked)
     const refusal = await drainRefusal(services, asked)
     if (refusal !== null) return new Missing(409, refusal)
-    const { shardmasters } = services.clients.of(session.token)
+    const { shardmasters, archive } = services.clients.of(session.token)
     try {
       const action = await resolved(shardmasters, asked)
       const result = await shardmasters.changeMachines(action, { isPreview: true })
@@ -52,13 +54,20 @@ export const fleetPlanPage = page<PlanModel>({
       const last = action.op === 'balancer' ? balancerEffects(services, action.isOn) : []
       const gid = action.op === 'addGroup' ? result.gid : null
       const estimate = gid === null ? null : estimateOf(gid, await services.reader.current())
-      return { ...result, effects: [...first, ...result.effects, ...last], action: named, estimate }
+      const pauses = estimate?.forecast ? await recentPauses(archive) : []
+      return {
+        ...result,
+        pauses,
+        effects: [...first, ...result.effects, ...last],
+        action: named,
+        estimate,
+      }
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       return new Missing(error.status ?? 503, `${sentence(error.detail)} Nothing was changed.`)
     }
   },
-  view: ({ action, effects, warnings, gid, estimate }, { session, query, isInPlace }) => (
+  view: ({ action, effects, warnings, gid, estimate, pauses }, { session, query, isInPlace }) => (
     <Confirmation
       title={visible(`${titleOf(action)}?`)}
       heading="What will happen"
@@ -83,7 +92,7 @@ export const fleetPlanPage = page<PlanModel>({
           <li>{visible(sentence(text))}</li>
         ))}
       </ul>
-      {estimate !== null && <JoinCost {...estimate} />}
+      {estimate !== null && <JoinCost {...estimate} pauses={pauses} />}
     </Confirmation>
   ),
 })

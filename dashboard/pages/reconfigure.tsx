@@ -313,11 +313,11 @@ async function preview(
   { services, session }: PageContext,
   change: RequestedChange,
 ): Promise<Preview> {
-  const { shardmasters } = services.clients.of(session.token)
+  const { shardmasters, archive } = services.clients.of(session.token)
   const view = await services.reader.current()
   const call = { connections: services.connections, token: session.token, timeoutMs: PROBE_MS }
   const probe = async (url: string) => (await readStatus(url, call)).status
-  return previewOf(change, { view, shardmasters, probe })
+  return previewOf(change, { view, shardmasters, archive, probe })
 }
 
 function NoPlan({

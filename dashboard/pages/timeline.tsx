@@ -18,10 +18,10 @@ import { concerns, EVENT_KINDS, type EventKind, type TimelineEvent } from '../re
 import { gidsIn } from '../recorder/sample.ts'
 import { IncidentList } from '../views/change-list.tsx'
 import { EventTable, KIND_NAMES } from '../views/event-table.tsx'
-import { time, whole } from '../views/format.ts'
+import { seconds, time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel } from '../views/layout.tsx'
-import { KeptRange } from '../views/range-control.tsx'
+import { KeptRange, RangeWords } from '../views/range-control.tsx'
 import { Ignored } from '../views/search-fields.tsx'
 import { TimelineFigure } from '../views/timeline-figure.tsx'
 import { timed } from '../views/times.tsx'
@@ -48,6 +48,8 @@ type TimelineModel = {
 }
 
 const EVENTS_PER_PAGE = 200
+/** From this step on, a point merges several samples. */
+const MEANS_MS_MIN = 10_000
 const INCIDENTS_SHOWN = 10
 
 export const timeline = page<TimelineModel>({
@@ -113,11 +115,13 @@ export const timeline = page<TimelineModel>({
     history: model => {
       const { since } = model.recording
       const { gid } = model.filter
+      const step = seconds(Math.round(model.stepMs / 1000))
+      const means = model.stepMs < MEANS_MS_MIN ? '' : `; rates are means over ${step}`
       const reach = since === null ? '' : `; recorded since ${time(since)}`
       return (
         <Panel
           title={gid === null ? 'History' : `History: ${groupName(gid)}`}
-          note={timed(`click to zoom in${reach}`)}
+          note={timed(`click to zoom in${means}${reach}`)}
         >
           <TimelineFigure {...model} kept={keptOf(model)} />
         </Panel>
@@ -231,7 +235,10 @@ function Events(model: TimelineModel) {
         <p>Agents collect log lines. Without them, read the standard output of each process.</p>
       )}
       {shown.length === 0 ? (
-        <Empty>No events were recorded in this time range.</Empty>
+        <Empty>
+          No {model.filter.kind === null ? '' : 'such '}events were recorded{' '}
+          <RangeWords range={range} />.
+        </Empty>
       ) : (
         <EventTable events={shown} now={now} />
       )}

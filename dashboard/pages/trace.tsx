@@ -7,15 +7,20 @@ import {
   lengthOf,
 } from '../../ops/cluster-state/time-scale.ts'
 import { mainRequest } from '../../ops/cluster-state/trace-text.ts'
-import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
+import {
+  type ArchivedSpan,
+  LOOKUP_SPANS_MAX,
+  type RequestAnswer,
+} from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { queryArchive } from '../model/archive-result.ts'
+import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { changeRows } from '../model/change-trace.ts'
 import { Missing, page } from '../page.ts'
 import { analyze, type RequestRow } from '../requests/rows.ts'
-import { clock, plural, time } from '../views/format.ts'
+import { clock, plural, time, whole } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
-import { Panel, Table, Time } from '../views/layout.tsx'
+import { Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { Paged } from '../views/paged.tsx'
 import { operationText } from '../views/request-causes.tsx'
 import { labelOf, replayLink, SpanFigure } from '../views/span-figure.tsx'
 import { timed } from '../views/times.tsx'
@@ -27,6 +32,8 @@ type TraceModel = {
   /** The explanation of the trace's longest request, if it has one. */
   readonly request: RequestRow | null
   readonly hadElection: boolean
+  /** Why spans may be missing; null if the archive has returned all that it has. */
+  readonly gap: string | null
 }
 
 export const tracePage = page<TraceModel>({
@@ -69,9 +76,11 @@ export const tracePage = page<TraceModel>({
         : [...related, ...deciding.filter(span => span.traceId === deciding[0]?.traceId)],
       request: analysis?.row ?? null,
       hadElection: analysis?.evidence.hadElection ?? false,
+      gap: gapOf(spans, linked),
     }
   },
-  view({ traceId, spans, instances, request, hadElection }, { services: { reader } }) {
+  view({ traceId, spans, instances, request, hadElection, gap }, { services: { reader }, query }) {
+    const address = { path: `/traces/${traceId}`, query }
     const all = [...spans, ...instances]
     const duration = durationFormat(lengthOf(all))
     // In the trace of a change, each handoff's row links to its details.
@@ -85,20 +94,36 @@ export const tracePage = page<TraceModel>({
           <span class="mono dim">{traceId}</span>
         </div>
         {request !== null && <RequestSummary {...request} />}
+        {gap !== null && <Notice level="warn">{visible(gap)}</Notice>}
         <Panel title="Waterfall" note={`${plural(all.length, 'span')}; notches mark events`}>
           <SpanFigure
             spans={all}
+            address={address}
             namesOf={replicaNames(reader.view, reader.names)}
             hadElection={hadElection}
           />
         </Panel>
-        {listed.slice(0, SPANS_SHOWN).map(span => (
-          <SpanPanel span={span} duration={duration} />
-        ))}
+        <Paged
+          name="spans"
+          rows={listed}
+          size={SPANS_SHOWN}
+          address={address}
+          view={shown => shown.map(span => <SpanPanel span={span} duration={duration} />)}
+        />
       </>
     )
   },
 })
+
+function gapOf(
+  spans: readonly ArchivedSpan[],
+  linked: ArchiveResult<RequestAnswer> | null,
+): string | null {
+  if (spans.length >= LOOKUP_SPANS_MAX)
+    return `The archive returns ${whole(LOOKUP_SPANS_MAX)} spans of a trace, so this one may have more. The page of a configuration lists all its handoffs.`
+  if (linked?.problem) return `The linked Paxos instances are missing. ${linked.problem}`
+  return linked?.value?.isPartial ? 'The search for linked Paxos instances ran out of time.' : null
+}
 
 function RequestSummary({ sentence, isFailed, token, node, at }: RequestRow) {
   const client = token === null ? '' : ` by ${token}`
@@ -148,7 +173,7 @@ function SpanPanel({ span, duration }: SpanProps) {
       {links.length === 0 ? null : (
         <p>
           {`Linked: `}
-          {links.slice(0, 30).map(link => (
+          {links.map(link => (
             <>
               <a class="mono" href={`/traces/${encodeURIComponent(link.traceId)}`}>
                 {visible(link.traceId.slice(0, 12))}
@@ -165,7 +190,7 @@ function Events({ span, duration }: SpanProps) {
   const { events } = span
   return (
     <Table label="Events" head={[['After', 'num'], 'Event', 'Attributes']}>
-      {events.slice(0, 200).map(event => (
+      {events.map(event => (
         <tr>
           <td class="num">{duration(event.atMicros - span.startMicros)}</td>
           <td>{visible(cut(event.name, 60))}</td>

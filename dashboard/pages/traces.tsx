@@ -1,17 +1,23 @@
 // Opens on the notable traces, and searches all spans. Paxos instances get columns of their own, and
 // are read from the leaders while the archive is down.
 
+import type { ArchiveClient, Found } from '../../ops/archive/client.ts'
+import { reasonText } from '../../ops/archive/timeline-text.ts'
 import { type ReplicaNames, replicaNames } from '../../ops/cluster-state/replica-names.ts'
 import { retentionRows, usageText } from '../../ops/cluster-state/retention.ts'
-import type { InstancesAnswer, SpansAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
+import type {
+  InstancesAnswer,
+  SpanLine,
+  SpansAnswer,
+} from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
+import { electionLink } from '../model/election.ts'
 import { groupsOf } from '../model/groups.ts'
 import { type LiveSearch, searchLive } from '../model/live-search.ts'
 import { NOTABLE_SHOWN, type NotableTraces, notableTraces } from '../model/notable-traces.ts'
 import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
 import {
-  ANY_TIME,
   ARCHIVED_RANGE,
   linkTo,
   RECORDED_RANGE,
@@ -28,9 +34,11 @@ import { NotableLists } from '../views/notable-traces.tsx'
 import { kindText, originText } from '../views/plain-words.ts'
 import { KeptRange } from '../views/range-control.tsx'
 import { Retention, type RetentionModel } from '../views/retention.tsx'
-import { Ignored, MinDurationField, OrderAndSubmit } from '../views/search-fields.tsx'
+import { Ignored, MinDurationField, NoneFound, OrderAndSubmit } from '../views/search-fields.tsx'
 
-type TracesModel = {
+type Ranged = { readonly range: TimeRange }
+
+type TracesModel = Ranged & {
   readonly fields: SearchFields
   /** The archive's response. The name is part of the released JSON form. */
   readonly said: ArchiveResult<SpansAnswer>
@@ -74,22 +82,10 @@ export const traces = page<TracesModel>({
   async load(context) {
     const { services, session, query } = context
     const id = query.get('id')?.trim().toLowerCase() ?? ''
-    const fields = searchOf(query)
+    const fields = searchOf(query, services.nowMs())
     const { archive } = services.clients.of(session.token)
-    const { name, gid, shard, config, outcome, minMicros, from, to, order, before } = fields
-    const wanted = {
-      name,
-      gid,
-      shard,
-      config,
-      outcome,
-      minMicros,
-      from,
-      to,
-      order,
-      before,
-    }
-    const found = await queryArchive(archive, client => client.spans({ limit: LIMIT, ...wanted }))
+    const { name, shard, config, outcome } = fields
+    const found = await queryArchive(archive, client => searchSpans(client, fields))
     const status = found.value && (await queryArchive(archive, client => client.status())).value
     const retention = status && {
       usage: usageText(status, bytes),
@@ -99,18 +95,19 @@ export const traces = page<TracesModel>({
     const isForInstances = name === SPAN.instance && (shard ?? config ?? outcome) === undefined
     const instances = isForInstances ? await searchInstances(context) : null
     return {
+      range: rangeOf(query, services.nowMs(), ARCHIVED_RANGE),
       fields,
       instances,
       said: found,
       id: id === '' ? null : id,
-      ignored: ignoredOf(query),
+      ignored: ignoredOf(query, services.nowMs()),
       retention,
       notable: isSearch(query) ? null : await notableOf(context, found.problem === null),
     }
   },
-  json: ({ notable: _, ...model }) => model,
+  json: ({ notable: _, range: _range, ...model }) => model,
   view: (
-    { fields, said: found, id, ignored, retention, instances, notable },
+    { range, fields, said: found, id, ignored, retention, instances, notable },
     { services: { reader }, query },
   ) => (
     <>
@@ -139,19 +136,37 @@ export const traces = page<TracesModel>({
       <Ignored fields={ignored} />
       <ArchiveNote result={instances?.said ?? found} />
       {instances !== null && (
-        <InstanceResults {...instances} namesOf={replicaNames(reader.view, reader.names)} />
+        <InstanceResults
+          {...instances}
+          range={range}
+          namesOf={replicaNames(reader.view, reader.names)}
+        />
       )}
       {notable?.lists && <NotableLists {...notable.lists} range={notable.range} />}
       {notable && (
         <RecentInstances {...notable} namesOf={replicaNames(reader.view, reader.names)} />
       )}
       {notable === null && instances === null && found.value !== null && (
-        <SpanResults response={found.value} fields={fields} />
+        <SpanResults response={found.value} range={range} fields={fields} />
       )}
       {retention === null ? null : <Retention {...retention} />}
     </>
   ),
 })
+
+/** A lost election has its reason as its outcome, so the archive cannot select those itself. */
+async function searchSpans(
+  archive: ArchiveClient,
+  { origin: _, ...fields }: SearchFields,
+): Promise<Found<SpansAnswer>> {
+  const wanted = { limit: LIMIT, ...fields }
+  if (fields.outcome !== 'lost' || (fields.name ?? SPAN.election) !== SPAN.election)
+    return archive.spans(wanted)
+  const found = await archive.spans({ ...wanted, name: SPAN.election, outcome: undefined })
+  if (found.type !== 'found') return found
+  const spans = found.value.spans.filter(({ outcome }) => outcome !== 'won')
+  return { ...found, value: { ...found.value, spans } }
+}
 
 function isSearch(query: URLSearchParams): boolean {
   return FILTERS.some(name => query.has(name))
@@ -172,7 +187,7 @@ async function notableOf(context: PageContext, isArchiveUp: boolean): Promise<No
 
 async function searchInstances({ services, session, query }: PageContext): Promise<InstanceSearch> {
   const groups = groupsOf(await services.reader.current())
-  const fields = searchOf(query)
+  const fields = searchOf(query, services.nowMs())
   const { archive } = services.clients.of(session.token)
   const { gid, origin, minMicros, from, to, order, before } = fields
   const filter = { limit: LIMIT, gid, origin, minMicros, from, to, order, before }
@@ -185,7 +200,7 @@ async function searchInstances({ services, session, query }: PageContext): Promi
     said: found,
     gids: groups.map(group => group.gid),
     live,
-    ignored: ignoredOf(query),
+    ignored: ignoredOf(query, services.nowMs()),
   }
 }
 
@@ -207,7 +222,7 @@ function RecentInstances({
       }
     >
       {rows.length === 0 ? (
-        <Empty>No write was traced in this time range.</Empty>
+        <NoInstances said={instances.said} range={range} text="No write was traced" />
       ) : (
         <InstanceTable rows={rows} namesOf={namesOf} hasGroup />
       )}
@@ -215,17 +230,19 @@ function RecentInstances({
   )
 }
 
-function NoMatches({ fields: { from, to } }: { readonly fields: SearchFields }) {
-  if ((from ?? ANY_TIME) === ANY_TIME && to === undefined) return <Empty>No matches.</Empty>
-  return <Empty>No matches in this time range.</Empty>
+function NoInstances(props: Pick<InstanceSearch, 'said'> & Ranged & { readonly text: string }) {
+  const { said: found, range, text } = props
+  if (found.value !== null) return <NoneFound text={text} range={range} answer={found.value} />
+  return <Empty>Unknown without the archive: the leaders reported none.</Empty>
 }
 
 function InstanceResults({
   fields,
   said: found,
   live,
+  range,
   namesOf,
-}: InstanceSearch & { readonly namesOf: ReplicaNames }) {
+}: InstanceSearch & Ranged & { readonly namesOf: ReplicaNames }) {
   const rows = found.value?.instances ?? live?.rows ?? []
   const next = found.value?.next ?? null
   return (
@@ -235,7 +252,7 @@ function InstanceResults({
     >
       {live !== null && <p>{live.reach}</p>}
       {rows.length === 0 ? (
-        <NoMatches fields={fields} />
+        <NoInstances said={found} range={range} text="No matches" />
       ) : (
         <InstanceTable rows={rows} namesOf={namesOf} hasGroup />
       )}
@@ -328,25 +345,34 @@ function SearchForm({
       {inputs.map(([name, text, size]) => (
         <label>
           {text}
-          <input name={name} size={size} value={fields[name] ?? ''} />
+          <input name={name} size={size} value={query.get(name) ?? ''} />
         </label>
       ))}
-      <MinDurationField fields={fields} />
+      <MinDurationField query={query} />
       <OrderAndSubmit fields={fields} />
     </form>
   )
 }
 
+function outcomeText({ name, outcome }: SpanLine): string {
+  if (outcome === null) return '–'
+  if (name === SPAN.leadership) return `ended: ${reasonText(outcome)}`
+  return name === SPAN.election && outcome !== 'won' ? `lost: ${reasonText(outcome)}` : outcome
+}
+
 function SpanResults({
   response,
+  range,
   fields,
-}: {
+}: Ranged & {
   readonly response: SpansAnswer
   readonly fields: SearchFields
 }) {
   return (
     <Panel title={fields.order === 'slowest' ? 'Slowest first' : 'Newest first'}>
-      {response.spans.length === 0 ? <NoMatches fields={fields} /> : null}
+      {response.spans.length === 0 && (
+        <NoneFound text="No matches" range={range} answer={response} />
+      )}
       {response.spans.length === 0 ? null : (
         <Table
           label="Spans"
@@ -366,7 +392,11 @@ function SpanResults({
             <tr>
               <th scope="row">
                 <a
-                  href={`/${span.name === SPAN.election ? 'elections' : 'traces'}/${encodeURIComponent(span.traceId)}`}
+                  href={
+                    span.name === SPAN.election
+                      ? electionLink(span)
+                      : `/traces/${encodeURIComponent(span.traceId)}`
+                  }
                 >
                   {visible(cut(kindText(span.name), 60))}
                 </a>
@@ -379,7 +409,7 @@ function SpanResults({
               </td>
               <td class="num">{micros(span.durationMicros)}</td>
               <td>{visible(cut(span.node, 40))}</td>
-              <td class="num">{whole(span.gid)}</td>
+              <td class="num">{whole(span.owner ?? span.gid)}</td>
               <td class="num">
                 {span.name === SPAN.instance && span.gid !== null && span.slot !== null ? (
                   <a href={`/groups/${span.gid}/instances/${span.slot}`}>{whole(span.slot)}</a>
@@ -390,7 +420,7 @@ function SpanResults({
               <td class="num">{whole(span.shard)}</td>
               <td class="num">{whole(span.config)}</td>
               <td class={span.status === 'error' ? 'bad' : ''}>
-                {visible(cut(span.outcome ?? '–', 60))}
+                {visible(cut(outcomeText(span), 60))}
               </td>
             </tr>
           ))}

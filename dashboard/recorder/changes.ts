@@ -17,7 +17,7 @@ import { clusterOf, isResponding, type NodeView } from '../model/node-status.ts'
 import { causeText } from '../model/observations.ts'
 import { plural } from '../views/format.ts'
 import { type EventKind, type EventLog, endOf, type TimelineEvent } from './event-log.ts'
-import { electionText, GROUP_STATE, groupStateOf, votersText } from './group-changes.ts'
+import { electionText, GROUP_STATE, groupStateOf, replayOf, votersText } from './group-changes.ts'
 import { RETENTION_MS } from './journal.ts'
 
 /** The state at the last poll, against which the next poll is compared. */
@@ -191,7 +191,7 @@ export class Changes {
     const put = (kind: EventKind, change: string | null): void => {
       if (change === null) return
       const text = `${change}${isAfterGap ? ', while nothing was recorded' : ''}.`
-      const href = `/groups/${gid}`
+      const href = (kind === 'election' && replayOf(group, state)) || `/groups/${gid}`
       this.log.put({ id: `${kind}/${gid}@${at}`, at, kind, level: 'note', text, href, gids: [gid] })
     }
     put('election', electionText(gid, known, state, isAfterGap))

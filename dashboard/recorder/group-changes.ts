@@ -1,6 +1,7 @@
 // Describes how a group's leader and voters have changed between two polls.
 
 import * as z from 'zod'
+import { electionTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import type { GroupView } from '../model/groups.ts'
 import { hostOf } from '../views/format.ts'
 import { theGroup } from './states.ts'
@@ -55,6 +56,16 @@ export function electionText(
   // A skipped round may have had a leader that no poll saw.
   const isNext = roundOf(now.ballot) <= roundOf(before.ballot) + 1
   return `${elected}, ${isNext ? 'replacing' : 'after'} ${before.leader}`
+}
+
+/** The address of the replay of the election that gave the leader its ballot; null if unknown. */
+export function replayOf(
+  { gid, leader }: GroupView,
+  { ballot, formation }: GroupState,
+): string | null {
+  const cluster = leader?.status?.cluster
+  if (!cluster || !formation) return null
+  return `/elections/${electionTraceId({ cluster, gid, formation }, ballot)}`
 }
 
 export function votersText(gid: number, before: GroupState, now: GroupState): string | null {

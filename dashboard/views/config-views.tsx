@@ -4,7 +4,7 @@ import type { ConfigView } from '../../server/client/clerk.ts'
 import type { ConfigDiff } from '../model/config-diff.ts'
 import { Offer } from '../views/offer.tsx'
 import { ranges, whole } from './format.ts'
-import { visible } from './html.ts'
+import { type Html, visible } from './html.ts'
 import { Empty, GroupTag, Table } from './layout.tsx'
 import { plainReplicaChange } from './plain-words.ts'
 import { shardMap } from './shard-map.ts'
@@ -83,11 +83,28 @@ function Assignments({ diff }: { readonly diff: ConfigDiff }) {
   )
 }
 
-function listed(diff: ConfigDiff, side: 'from' | 'to', gid: number): string {
-  const shards = diff.moved.filter(move => move[side] === gid).map(({ shard }) => shard)
-  const more =
-    shards.length > SHARDS_LISTED_MAX ? ` and ${whole(shards.length - SHARDS_LISTED_MAX)} more` : ''
-  return ranges(shards.slice(0, SHARDS_LISTED_MAX)) + more
+function listed(diff: ConfigDiff, side: 'from' | 'to', gid: number): Html {
+  return (
+    <ShardNumbers
+      shards={diff.moved.filter(move => move[side] === gid).map(({ shard }) => shard)}
+    />
+  )
+}
+
+/** Shards as ranges of numbers. The rest of a long list unfolds. */
+export function ShardNumbers({ shards }: { readonly shards: readonly number[] }) {
+  const rest = shards.slice(SHARDS_LISTED_MAX)
+  return (
+    <>
+      {ranges(shards.slice(0, SHARDS_LISTED_MAX))}
+      {rest.length > 0 && (
+        <details>
+          <summary>{`and ${whole(rest.length)} more`}</summary>
+          {ranges(rest)}
+        </details>
+      )}
+    </>
+  )
 }
 
 /** Steps through the configurations with a slider or buttons. */

@@ -3,6 +3,7 @@
 import type { Child } from 'hono/jsx'
 import type { JoinEstimate } from '../../ops/cluster-state/join-estimate.ts'
 import type { FormAction } from '../model/fleet-form.ts'
+import { pauseText, type RecentPauses } from '../model/recent-pauses.ts'
 import { ChangeForm } from './change-editor.tsx'
 import { bytes, plural, seconds } from './format.ts'
 import { visible } from './html.ts'
@@ -70,10 +71,11 @@ export function AddGroup() {
   )
 }
 
-export function JoinCost({ shards, data, forecast }: JoinEstimate) {
+export function JoinCost(props: JoinEstimate & { readonly pauses: RecentPauses }) {
+  const { shards, data, forecast, pauses } = props
   const copying =
     forecast &&
-    `about ${seconds(forecast.seconds)} at the usual pace; requests for one shard wait for up to ${forecast.pauseMs} ms`
+    `about ${seconds(forecast.seconds)} at the usual pace; ${pauseText(pauses, forecast.pauseMs)}`
   return (
     <dl class="facts join-cost">
       <dt>Moves</dt>

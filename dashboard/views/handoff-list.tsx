@@ -46,17 +46,21 @@ export function HandoffList({
 
 function phaseText({ phase, since, doneAt }: TrackedHandoff): string {
   if (phase === 'arrived')
-    return doneAt === null ? 'arrived' : `arrived in ${seconds(Math.max(0, doneAt - since) / 1000)}`
+    return doneAt === null
+      ? 'arrived'
+      : `arrived in about ${seconds(Math.max(0, doneAt - since) / 1000)}`
   return phase === 'copying' ? 'being copied' : 'waiting'
 }
 
 /** The progress bar's value. An empty shard counts as one byte, so its bar fills on arrival. */
-function shareOf({ phase, bytes: size, sentBytes }: TrackedHandoff): number {
+function shareOf({ phase, isSizeKnown, bytes: size, sentBytes }: TrackedHandoff): number {
   if (phase === 'arrived') return Math.max(1, size)
-  return Math.min(sentBytes, size)
+  return isSizeKnown ? Math.min(sentBytes, size) : 0
 }
 
-function amountText({ keys, bytes: size, sentBytes, phase }: TrackedHandoff): string {
+function amountText({ isSizeKnown, keys, bytes: size, sentBytes, phase }: TrackedHandoff): string {
+  if (!isSizeKnown)
+    return phase === 'copying' ? `${bytes(sentBytes)} so far, size unknown` : 'size unknown'
   if (phase === 'arrived') return `${plural(keys, 'key')}, ${bytes(size)}`
   return `${bytes(Math.min(sentBytes, size))} of ${bytes(size)}, ${plural(keys, 'key')}`
 }

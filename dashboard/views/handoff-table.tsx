@@ -3,10 +3,12 @@
 import type { HandoffLine, HandoffsAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { ArchiveResult } from '../model/archive-result.ts'
 import { pageLink, type SearchFields } from '../model/search.ts'
+import type { TimeRange } from '../model/time-range.ts'
 import { ArchiveNote } from './archive-note.tsx'
 import { bytes, micros, time, whole } from './format.ts'
 import { visible } from './html.ts'
-import { Empty, GroupTag, Panel, Table, Time } from './layout.tsx'
+import { GroupTag, Panel, Table, Time } from './layout.tsx'
+import { NoneFound } from './search-fields.tsx'
 
 const SEARCH = [
   ['shard', 'Shard'],
@@ -14,14 +16,14 @@ const SEARCH = [
   ['gid', 'Group'],
 ] as const
 
-export function HandoffSearch({ fields }: { readonly fields: SearchFields }) {
+export function HandoffSearch({ query }: { readonly query: URLSearchParams }) {
   return (
     <form class="row" method="get" action="/configs">
       <input type="hidden" name="show" value="handoffs" />
       {SEARCH.map(([name, text]) => (
         <label>
           {text}
-          <input name={name} size={10} value={fields[name] ?? ''} />
+          <input name={name} size={10} value={query.get(name) ?? ''} />
         </label>
       ))}
       <button type="submit">Find handoffs</button>
@@ -32,7 +34,9 @@ export function HandoffSearch({ fields }: { readonly fields: SearchFields }) {
 export function HandoffTable({
   found,
   fields,
+  range,
 }: {
+  readonly range: TimeRange
   readonly found: ArchiveResult<HandoffsAnswer>
   readonly fields: SearchFields
 }) {
@@ -42,7 +46,7 @@ export function HandoffTable({
     <Panel title="Finished handoffs" note="a shard opens its phases" class="config-history">
       <ArchiveNote result={found} />
       {found.value !== null && lines.length === 0 ? (
-        <Empty>The archive has none that match.</Empty>
+        <NoneFound text="The archive has none that match" range={range} answer={found.value} />
       ) : null}
       {lines.length === 0 ? null : (
         <Table

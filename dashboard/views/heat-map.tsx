@@ -22,7 +22,7 @@ export function HeatMap(props: {
   return (
     <>
       <span>
-        Hot shards
+        Hot shards of all groups
         {hottest.slice(0, HOTTEST).map(([shard, rate]) => (
           <small>
             <a href={`/shards/${shard}`}>{`shard ${shard}: ${short(rate)}/s`}</a>

@@ -1,11 +1,13 @@
 // The moves in progress, each with its age and a cancel button, and the result of a cancellation.
 
+import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import type { CancelResult, Move } from '../model/moves.ts'
 import { plural, ranges, seconds } from './format.ts'
 import { HandoffList } from './handoff-list.tsx'
 import { Empty, Notice } from './layout.tsx'
 
 const MOVES_SHOWN = 10
+const SHARDS_SHOWN = 6
 
 type Options = {
   readonly shardsShown?: number
@@ -18,12 +20,36 @@ export function Moves({ moves, ...options }: Options & { readonly moves: readonl
       {moves.slice(0, MOVES_SHOWN).map(move => (
         <MovePanel move={move} {...options} />
       ))}
-      {omitted > 0 && <Empty>{`Shards also move to ${plural(omitted, 'other group')}.`}</Empty>}
+      <Rest
+        first={moves[MOVES_SHOWN]?.open[0]}
+        text={`Shards also move to ${plural(omitted, 'other group')}.`}
+      />
     </>
   )
 }
 
-function MovePanel({ move, shardsShown = 6 }: Options & { readonly move: Move }) {
+/** Whether `Moves` shows every handoff of these moves. */
+export function isListedWhole(moves: readonly Move[]): boolean {
+  return moves.length <= MOVES_SHOWN && moves.every(({ open }) => open.length <= SHARDS_SHOWN)
+}
+
+/** Links to the page that lists `first`, the first handoff that is left out. */
+function Rest({
+  first,
+  text,
+}: {
+  readonly first: TrackedHandoff | undefined
+  readonly text: string
+}) {
+  if (first === undefined) return null
+  return (
+    <Empty>
+      <a href={`/configs/${first.config}#p-handoffs`}>{text}</a>
+    </Empty>
+  )
+}
+
+function MovePanel({ move, shardsShown = SHARDS_SHOWN }: Options & { readonly move: Move }) {
   const { to, open, ageMs, isStuck, leaderless } = move
   const cause =
     leaderless[0] === undefined ? 'no data arrives' : `group ${leaderless[0]} has no leader`
@@ -49,9 +75,10 @@ function MovePanel({ move, shardsShown = 6 }: Options & { readonly move: Move })
         moving={open.slice(0, shardsShown)}
         label={`Shards in transit to group ${to}`}
       />
-      {open.length > shardsShown && (
-        <Empty>{`and ${plural(open.length - shardsShown, 'more shard')}`}</Empty>
-      )}
+      <Rest
+        first={open[shardsShown]}
+        text={`and ${plural(open.length - shardsShown, 'more shard')}`}
+      />
     </section>
   )
 }

@@ -4,13 +4,15 @@ import { reasonText } from '../../ops/archive/timeline-text.ts'
 import type { HandoffLine, SpanLine } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import type { ArchiveResult } from '../model/archive-result.ts'
-import type { Alike, NotableTraces } from '../model/notable-traces.ts'
+import { electionLink } from '../model/election.ts'
+import type { Alike, Listed, NotableTraces } from '../model/notable-traces.ts'
 import { linkTo, type TimeRange } from '../model/time-range.ts'
 import { theGroup } from '../recorder/states.ts'
 import { bytes, micros, plural, time } from './format.ts'
 import { cut, visible } from './html.ts'
 import { Empty, Panel, Time } from './layout.tsx'
 import { operationText } from './request-causes.tsx'
+import { NoneFound } from './search-fields.tsx'
 
 type Line = {
   /** In ms since 1970. */
@@ -34,22 +36,25 @@ export function NotableLists(props: NotableTraces & { readonly range: TimeRange 
           all={linkTo('/traces', { name: SPAN.election, ...fields })}
           found={elections}
           lineOf={electionLine}
-          none="No leader changed in this time range."
+          range={range}
+          none="No election was traced"
         />
         <List
           title="Handoffs"
           all={linkTo('/configs', { show: 'handoffs', ...fields })}
           found={handoffs}
           lineOf={handoffLine}
-          none="No shard moved in this time range."
+          range={range}
+          none="No handoff was traced"
         />
       </div>
       <List
         title="Slow and failed requests"
         all={linkTo('/requests', fields)}
         found={requests}
-        lineOf={requestLine}
-        none="None in this time range."
+        lineOf={alike => requestLine(alike, requests.value?.next === null)}
+        range={range}
+        none="None was traced"
       />
     </>
   )
@@ -59,16 +64,16 @@ function List<Row>(props: {
   readonly title: string
   /** The page with the whole list. */
   readonly all: string
-  readonly found: ArchiveResult<readonly Row[]>
+  readonly found: ArchiveResult<Listed<Row>>
+  readonly range: TimeRange
   readonly lineOf: (row: Row) => Line
   readonly none: string
 }) {
-  const { title, all, found, lineOf, none } = props
-  if (found.value === null || found.value.length === 0) {
-    const unknown = found.problem ?? none
+  const { title, all, found, range, lineOf, none } = props
+  if (found.value === null) {
     return (
       <Panel title={title}>
-        <Empty>{found.value === null ? visible(unknown) : none}</Empty>
+        <Empty>{visible(found.problem ?? 'The archive has no such search.')}</Empty>
       </Panel>
     )
   }
@@ -81,8 +86,11 @@ function List<Row>(props: {
         </a>
       }
     >
+      {found.value.rows.length === 0 && (
+        <NoneFound text={none} range={range} answer={found.value} />
+      )}
       <ul class="events notable">
-        {found.value.map(lineOf).map(({ at, href, text, detail, isFailed }) => (
+        {found.value.rows.map(lineOf).map(({ at, href, text, detail, isFailed }) => (
           <li>
             <Time ms={at} text={time(at).slice(5)} />{' '}
             <a href={href} class={isFailed ? 'bad' : undefined}>
@@ -98,14 +106,14 @@ function List<Row>(props: {
 
 function electionLine(span: SpanLine): Line {
   const { node, gid, outcome } = span
-  const role = `leader of ${theGroup(gid ?? 0)}`
+  const group = theGroup(gid ?? 0)
   return {
     at: span.startMicros / 1000,
-    href: `/elections/${encodeURIComponent(span.traceId)}`,
+    href: electionLink(span),
     text:
       outcome === 'won'
-        ? `${node} became ${role}`
-        : `${node} did not become ${role}: ${reasonText(outcome ?? 'no reason was recorded')}`,
+        ? `${node} became leader of ${group}`
+        : `${node} lost an election in ${group}: ${reasonText(outcome ?? 'no reason was recorded')}`,
     detail: micros(span.durationMicros),
   }
 }
@@ -123,8 +131,9 @@ function handoffLine(line: HandoffLine): Line {
 }
 
 /** The newest of the requests that share a cause stands for them. */
-function requestLine([row, ...others]: Alike): Line {
-  const more = others.length === 0 ? '' : ` (and ${others.length} more like it)`
+function requestLine([row, ...others]: Alike, areAllRead: boolean): Line {
+  const count = `${areAllRead ? '' : 'at least '}${others.length}`
+  const more = others.length === 0 ? '' : ` (and ${count} more like it)`
   const client = row.token === null ? '' : ` by ${row.token}`
   return {
     at: row.at,

@@ -2,12 +2,15 @@
 
 import { changeText, confirmationOf, fieldsOf } from '../model/change-form.ts'
 import type { Preview } from '../model/preview.ts'
+import { pauseText } from '../model/recent-pauses.ts'
 import { digestOf, effectsOf, SHOWN_FIELD } from '../model/shown-plan.ts'
 import type { PageContext } from '../page.ts'
 import { applying } from './change-editor.tsx'
-import { bytes, plural, ranges, whole } from './format.ts'
+import { ShardNumbers } from './config-views.tsx'
+import { bytes, plural, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Csrf, GroupTag, Notice, Panel, Table } from './layout.tsx'
+import { Paged } from './paged.tsx'
 
 type Props = {
   readonly preview: Preview
@@ -23,7 +26,7 @@ const ALL_GROUPS_MAX = 8
 
 export function PreviewView(props: Props) {
   const { preview, notice, undone } = props
-  const { wish, moves, obstacles, warnings, explanation } = preview
+  const { wish, obstacles, warnings, explanation } = preview
   const isEmpty = wish.op === 'moves' && wish.moves.length === 0
   return (
     <>
@@ -60,38 +63,47 @@ export function PreviewView(props: Props) {
         </Panel>
       </div>
       {obstacles.length > 0 || isEmpty ? null : <Apply {...props} />}
-      <Moves moves={moves} />
+      <Moves {...props} />
     </>
   )
 }
 
-function Moves({ moves }: Pick<Preview, 'moves'>) {
+function Moves({ preview: { moves, wish }, context }: Props) {
   if (moves.length === 0) return null
+  // The preview of an undo, or of a plan that was sent, has no query that would repeat it.
+  const fields = fieldsOf(wish).map(([name, value]): [string, string] => [name, value])
+  const query = context.query.has('op') ? context.query : new URLSearchParams(fields)
+  const address = { path: '/reconfigure/plan', query }
   return (
-    <Panel
-      title="Moves"
-      note={
-        moves.length > MOVES_SHOWN
-          ? `the first ${MOVES_SHOWN} of ${whole(moves.length)}`
-          : undefined
-      }
-    >
-      <Table label="Moves" head={['Shard', 'From', 'To', ['Keys', 'num'], ['Size', 'num']]}>
-        {moves.slice(0, MOVES_SHOWN).map(({ shard, from, to, keys, bytes: size }) => (
-          <tr>
-            <th scope="row">{shard}</th>
-            <td>
-              <GroupTag gid={from} />
-            </td>
-            <td>
-              <GroupTag gid={to} />
-            </td>
-            <td class="num">{whole(keys)}</td>
-            <td class="num">{bytes(size)}</td>
-          </tr>
-        ))}
-      </Table>
+    <Panel title="Moves">
+      <Paged
+        name="moves"
+        rows={moves}
+        size={MOVES_SHOWN}
+        address={address}
+        view={shown => <MoveTable moves={shown} />}
+      />
     </Panel>
+  )
+}
+
+function MoveTable({ moves }: Pick<Preview, 'moves'>) {
+  return (
+    <Table label="Moves" head={['Shard', 'From', 'To', ['Keys', 'num'], ['Size', 'num']]}>
+      {moves.map(({ shard, from, to, keys, bytes: size }) => (
+        <tr>
+          <th scope="row">{shard}</th>
+          <td>
+            <GroupTag gid={from} />
+          </td>
+          <td>
+            <GroupTag gid={to} />
+          </td>
+          <td class="num">{whole(keys)}</td>
+          <td class="num">{bytes(size)}</td>
+        </tr>
+      ))}
+    </Table>
   )
 }
 
@@ -111,12 +123,16 @@ function Effect({ preview }: { readonly preview: Preview }) {
       <dt>Moves</dt>
       <dd>{moves.length === 0 ? none : `${plural(moves.length, 'shard')}${fewest}`}</dd>
       <dt>Data</dt>
-      <dd>{`${plural(keys, 'key')}, ${bytes(size)}${unknown}`}</dd>
+      <dd>
+        {unknownSizes > 0 && unknownSizes === moves.length
+          ? 'not known: no size was reported'
+          : `${plural(keys, 'key')}, ${bytes(size)}${unknown}`}
+      </dd>
       <dt>Cost</dt>
       <dd>
         {forecast === null || forecast === undefined
           ? 'not known: no size was reported, or nothing moves'
-          : `about ${plural(forecast.seconds, 'second')}, with the cluster online; requests for one shard wait for up to ${forecast.pauseMs} ms, based on recent moves`}
+          : `about ${plural(forecast.seconds, 'second')}, with the cluster online; ${pauseText(preview.recentPauses, forecast.pauseMs)}`}
       </dd>
       <dt>Based on</dt>
       <dd>{`configuration ${base}; the plan is rejected if the configuration changes first`}</dd>
@@ -160,8 +176,8 @@ function Balance({ preview }: { readonly preview: Preview }) {
               )}
             </td>
             <td class="wrap">
-              {outgoing.length === 0 ? '' : `out: ${ranges(outgoing.slice(0, 500))} `}
-              {incoming.length === 0 ? '' : `in: ${ranges(incoming.slice(0, 500))}`}
+              {outgoing.length > 0 && ['out: ', <ShardNumbers shards={outgoing} />, ' ']}
+              {incoming.length > 0 && ['in: ', <ShardNumbers shards={incoming} />]}
             </td>
           </tr>
         )

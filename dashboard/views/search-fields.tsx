@@ -1,19 +1,16 @@
 // Form fields shared by all archive searches.
 
 import type { SearchFields } from '../model/search.ts'
+import type { TimeRange } from '../model/time-range.ts'
 import { visible } from './html.ts'
-import { Notice } from './layout.tsx'
+import { Empty, Notice } from './layout.tsx'
+import { RangeWords } from './range-control.tsx'
 
-export function MinDurationField({ fields }: { readonly fields: SearchFields }) {
+export function MinDurationField({ query }: { readonly query: URLSearchParams }) {
   return (
     <label>
       Min. duration (ms)
-      <input
-        name="minMs"
-        size={6}
-        inputmode="decimal"
-        value={fields.minMicros === undefined ? '' : fields.minMicros / 1000}
-      />
+      <input name="minMs" size={6} inputmode="decimal" value={query.get('minMs') ?? ''} />
     </label>
   )
 }
@@ -21,6 +18,26 @@ export function MinDurationField({ fields }: { readonly fields: SearchFields }) 
 export function Ignored({ fields }: { readonly fields: readonly string[] }) {
   if (fields.length === 0) return null
   return <Notice level="warn">{visible(`Ignored filters: ${fields.join('; ')}.`)}</Notice>
+}
+
+/**
+ * In place of a search's results. A search that ran out of time, or whose page has been filtered,
+ * has not covered its range.
+ */
+export function NoneFound(props: {
+  /** The sentence up to the range, such as "No election was traced". */
+  readonly text: string
+  readonly range: TimeRange
+  readonly answer: { readonly next: string | null; readonly isPartial: boolean }
+}) {
+  const { text, range, answer } = props
+  if (answer.next !== null || answer.isPartial)
+    return <Empty>{`${text} in the part of the range that was searched.`}</Empty>
+  return (
+    <Empty>
+      {text} <RangeWords range={range} />.
+    </Empty>
+  )
 }
 
 /** The sort order and the submit button. */

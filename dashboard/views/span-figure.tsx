@@ -6,13 +6,14 @@ import { durationFormat, lengthOf } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ChangeRow, changeRows } from '../model/change-trace.ts'
+import { electionLink } from '../model/election.ts'
 import { eventPhases, handoffPhases, instancePhases, type Phase } from '../model/phases.ts'
 import { replayOf } from '../model/replay.ts'
 import { theGroup } from '../recorder/states.ts'
 import { requestPhases } from '../requests/explanation.ts'
 import { nestedInRequests } from '../requests/request-tree.ts'
-import { plural } from './format.ts'
-import { cut, visible } from './html.ts'
+import { cut, type Html, visible } from './html.ts'
+import { type Address, Paged } from './paged.tsx'
 import { kindText } from './plain-words.ts'
 import { Axis, ClockNote, Grid, percent } from './time-axis.tsx'
 
@@ -23,6 +24,7 @@ const DEPTH_MAX = 3
 
 type Props = {
   readonly spans: readonly ArchivedSpan[]
+  readonly address: Address
   readonly namesOf?: ReplicaNames
   /** Whether the request's group elected a leader meanwhile. */
   readonly hadElection?: boolean
@@ -36,20 +38,20 @@ export function SpanFigure(props: Props) {
   const rows = changeRows(spans) ?? [...pauseRows(spans), ...spanRows(spans, props)]
   const start = Math.min(...spans.map(({ startMicros }) => startMicros))
   const total = lengthOf(spans)
+  const view = (shown: readonly Row[]): Html => (
+    <ol class="waterfall" aria-label="Spans and their phases">
+      <li aria-hidden="true">
+        <Axis total={total} />
+      </li>
+      {shown.map(row => (
+        <Line row={row} start={start} total={total} />
+      ))}
+    </ol>
+  )
   return (
     <>
-      <ol class="waterfall" aria-label="Spans and their phases">
-        <li aria-hidden="true">
-          <Axis total={total} />
-        </li>
-        {rows.slice(0, ROWS_MAX).map(row => (
-          <Line row={row} start={start} total={total} />
-        ))}
-      </ol>
+      <Paged name="rows" rows={rows} size={ROWS_MAX} address={props.address} view={view} />
       <ClockNote spans={spans} />
-      {rows.length > ROWS_MAX && (
-        <p class="dim">{`and ${plural(rows.length - ROWS_MAX, 'more row')}`}</p>
-      )}
     </>
   )
 }
@@ -96,8 +98,9 @@ function Line({
 }
 
 /** The address of the replay of an instance or an election; null for any other span. */
-export function replayLink({ name, gid, traceId, attributes }: ArchivedSpan): string | null {
-  if (name === SPAN.election) return `/elections/${traceId}`
+export function replayLink(span: ArchivedSpan): string | null {
+  const { name, gid, attributes } = span
+  if (name === SPAN.election) return electionLink(span)
   const slot = attributes[ATTR.slot]
   const isInstance = name === SPAN.instance && gid !== null && typeof slot === 'number'
   return isInstance ? `/groups/${gid}/instances/${slot}` : null

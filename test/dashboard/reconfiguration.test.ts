@@ -132,7 +132,7 @@ test('a rebalance is planned once, and applied as it was shown', async () => {
   const text = page.replace(/<[^>]+>/g, ' ').replace(/\s+/g, ' ')
   assert.match(text, /Plan: move shard 1 to group 1/)
   assert.match(text, /900 → 450/)
-  assert.match(text, /about 7 seconds, .* wait for up to 20 ms/)
+  assert.match(text, /about 7 seconds, .* wait for an estimated 20 ms/)
   assert.match(page, /name="moves" value="1:1"/)
   const { csrf, cookie } = session
   const asked = { csrf, op: 'balance', by: 'load', base: '2' }

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../ops/machine/local/ports.ts'
+import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import {
   axeFindings,
@@ -119,6 +120,22 @@ test('the timeline has the outage, the restart and the election', async () => {
   })
   const { recording } = await json('/timeline.json')
   assert.is(recording.problem, null)
+})
+
+test('the election on the timeline opens its replay', async () => {
+  await until('the replay', async () => {
+    const { events } = await json('/timeline.json?gid=1&kind=election')
+    return events.length > 0 && (await text(url + events[0].href)).includes('Won in')
+  })
+})
+
+test('a request that group 2 has forwarded is traced under the group of its shard', async () => {
+  const forwarded = async gid => {
+    const { said } = await json(`/traces.json?name=${SPAN.request}&gid=${gid}&order=slowest`)
+    return said.value?.spans.filter(span => span.gid === 2 && span.owner === 1)
+  }
+  await until('its span', async () => (await forwarded(1))?.length > 0)
+  await until('a search without it', async () => (await forwarded(2))?.length === 0)
 })
 
 test('every kind of slow write is found by its key, with its cause and its replay', async () => {

@@ -3,10 +3,12 @@ import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { Names } from '../../ops/cluster-state/names.ts'
 import { replicaNames } from '../../ops/cluster-state/replica-names.ts'
-import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { KEY_BYTES_MAX } from '../../server/base/limits.ts'
+import { ATTR, electionTraceId, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { tabTo } from '../support/dashboard/browser.ts'
 import { type DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { checkPages, inBrowser } from '../support/dashboard/rig-browser.ts'
+import { fleetOf } from '../support/dashboard/simulated-fleet.ts'
 import { serving, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 import { rigWithTraces, traceIdOf } from '../support/dashboard/simulated-traces.ts'
 
@@ -38,6 +40,30 @@ async function textOf(path: string): Promise<string> {
     .replace(/<title>.*?<\/title>|<[^>]+>/g, ' ')
     .replace(/\s+/g, ' ')
 }
+
+const archiveOf = () => rig.dashboard.services.clients.of(TOKEN.admin).archive
+const htmlOf = async (path: string) => (await rig.get(path, { cookie })).text()
+const codeOf = async (path: string) => (await rig.get(path, { cookie })).status
+const answer = (value: object) => async () => ({ type: 'found', value: { next: null, ...value } })
+
+/** The target of the first link with this text. */
+async function linkOn(path: string, text: string): Promise<string | undefined> {
+  const href = new RegExp(`href="([^"]+)"[^>]*>${text}`).exec(await htmlOf(path))?.[1]
+  return href?.replaceAll('&amp;', '&')
+}
+
+/** The text of all pages of a list. */
+async function readToEnd(path: string, name: string): Promise<string> {
+  const next = await linkOn(path, `Next ${name}`)
+  return (await textOf(path)) + (next === undefined ? '' : await readToEnd(next, name))
+}
+
+function setArchive(result: object): void {
+  const methods = 'spans trace request instance instances handoff handoffs slowRequests timeline'
+  for (const method of methods.split(' ')) archiveOf()[method] = async () => result
+}
+
+const FROZEN_ARCHIVE = { type: 'failed', code: 'timeout', reason: 'the archive did not respond' }
 
 function reconfigure(cause: object, more: object = {}): void {
   const { config, earlier } = rig.cluster
@@ -113,12 +139,210 @@ test('an election is replayed whether it was won or lost, and names stay text', 
   const asked = [event('prepare', 2), event('promise', 2, { [ATTR.acceptor]: 0 })]
   const promised = event('promise', 82, { [ATTR.acceptor]: 2, [ATTR.entries]: 1 })
   const won = await shows('won', [...asked, promised, event('won', 82)])
-  assert.match(won, /Won in 82.00 ms. &lt;b&gt;\\u\{202e\} became the leader/)
+  assert.match(won, /Won in 82.00 ms, at [^<]+ UTC \. &lt;b&gt;\\u\{202e\} became the leader/)
   assert.match(won, /≈ 42.00 ms kv1c received .* kv1c promised .* 1 accepted value: quorum reached/)
   assert.doesNotMatch(won, /\u202e/)
   const lost = await shows('timeout', [...asked, event('lost', 82)])
-  assert.match(lost, /Not won.*no majority responded in time/)
+  assert.match(lost, /Lost.*no majority responded in time/)
   assert.doesNotMatch(lost, /quorum reached/)
+})
+
+test('a lost election replays as lost, though its candidate later won with the same ballot', async () => {
+  const [span] = (await archiveOf().instance(1, 7)).value.spans
+  const spans = ['leader', 'won'].map((outcome, index) => ({
+    ...span,
+    name: SPAN.election,
+    spanId: `${index}`.repeat(16),
+    startMicros: span.startMicros + index * 60e6,
+    attributes: { [ATTR.ballot]: '4.0', [ATTR.outcome]: outcome },
+    events: ['prepare', 'lost'].map(name => ({ name, atMicros: span.startMicros, attributes: {} })),
+  }))
+  const lines = spans.map(one => ({ ...one, outcome: one.attributes[ATTR.outcome], text: 'ran' }))
+  Object.assign(archiveOf(), {
+    trace: answer({ spans }),
+    spans: answer({ spans: lines }),
+    timeline: answer({ entries: lines.slice(0, 1) }),
+  })
+  for (const [page, text] of [
+    ['/traces', 'kv1a lost'],
+    ['/traces?name=paxos.election', 'election'],
+    [`/traces/${span.traceId}`, 'Replay it'],
+    ['/groups/1', 'ran'],
+  ]) {
+    const replay = await linkOn(page, `${text}(?!s)`)
+    for (const path of [replay, await linkOn(replay, '← Back')])
+      assert.match(await textOf(path), /Lost at 2023-11-14 22:11:40.* already leads/, page)
+  }
+  assert.match(await textOf(`/elections/${span.traceId}`), /Won in .* at 2023-11-14 22:12:40/)
+  assert.equal(await codeOf(`/elections/${span.traceId}?span=${'f'.repeat(16)}`), 404)
+  const lost = await textOf('/traces?outcome=lost')
+  assert.match(lost, /lost: another replica already leads/)
+  assert.doesNotMatch(lost, / won /)
+})
+
+test('an election on the Timeline links to its replay', async () => {
+  for (const [id, url] of urlsOf(1).entries()) {
+    const role = id === 1 ? 'leader' : 'follower'
+    const elected = { role, leader: 1, ballot: '2.1', formation: 'f' }
+    rig.cluster.statuses.set(url, { ...rig.cluster.statuses.get(url), ...elected })
+  }
+  await rig.poll()
+  const id = electionTraceId({ cluster: 'simulated', gid: 1, formation: 'f' }, '2.1')
+  assert.ok((await htmlOf('/timeline?kind=election')).includes(`href="/elections/${id}"`))
+})
+
+test('what never was is not found, and what a frozen archive hides is unknown', async () => {
+  // Only the destination has reported this handoff, and it does not know the shard's size.
+  const awaited = { ...serving(1), phase: 'awaited', config: 2, peer: 1, keys: 0, bytes: 0 }
+  for (const shards of [[awaited], [serving(1)]]) {
+    for (const [id, url] of urlsOf(2).entries()) {
+      const status = statusOf(2, id, shards)
+      rig.cluster.statuses.set(url, { ...status, machine: { ...status.machine, config: 2 } })
+    }
+    await rig.poll()
+  }
+  rig.dashboard.services.clients.of(TOKEN.admin).shardmasters.query = async () => rig.cluster.config
+  const never =
+    '/handoffs/2/2 /handoffs/2/16 /handoffs/9/1 /handoffs/0/1 /handoffs/1/1 /handoffs/latest/16 ' +
+    '/groups/1/instances/501 /groups/1/instances/0 /groups/9 /shards/16 /configs/9 /configs/1..9'
+  for (const result of [{ type: 'absent' }, FROZEN_ARCHIVE]) {
+    setArchive(result)
+    for (const path of never.split(' ')) assert.equal(await codeOf(path), 404, path)
+    const id = traceIdOf(999)
+    for (const path of [REPLAY, '/groups/9/instances/1', `/traces/${id}`, `/elections/${id}`])
+      assert.equal(await codeOf(path), result.type === 'absent' ? 404 : 503, path)
+    assert.match(await textOf(HANDOFF), /size unknown/)
+    assert.doesNotMatch(await textOf(HANDOFF), /0 keys|0 B/)
+  }
+  assert.match(await textOf('/configs'), /The archive did not respond/)
+  assert.match(await textOf('/handoffs/latest/3'), /The archive did not respond/)
+  assert.doesNotMatch(await textOf('/traces'), /No write was traced/)
+  assert.doesNotMatch(await textOf('/traces?name=paxos.instance'), /No matches/)
+})
+
+test('while a group is silent, its shards and handoffs are unknown', async () => {
+  for (const url of urlsOf(2)) rig.cluster.statuses.delete(url)
+  await rig.poll()
+  assert.match(await textOf('/groups/2'), /8 assigned, – held Unknown: no replica responds/)
+  assert.match(await textOf('/configs'), /No handoff is reported, but group 2 does not respond/)
+})
+
+test('all moves of a shard are listed after a past range, and an empty list names its range', async () => {
+  const past = await rig.get('/timeline?from=2023-11-14+10:00&to=2023-11-14+11:00', { cookie })
+  cookie += `; ${past.headers.get('set-cookie').split(';')[0]}`
+  const { handoffs } = archiveOf()
+  archiveOf().handoffs = query =>
+    query.to === undefined ? handoffs(query) : answer({ handoffs: [] })()
+  for (const path of [await linkOn(HANDOFF, 'All moves'), await linkOn('/shards/1', 'Past moves')])
+    assert.match(await textOf(path), /400 ms 22 ms 9,000/)
+  const none = { spans: [], instances: [], handoffs: [], requests: [] }
+  setArchive(await answer(none)())
+  for (const path of [
+    '/traces',
+    '/traces?gid=1',
+    '/traces?name=paxos.instance',
+    '/configs?show=handoffs',
+    '/timeline',
+  ]) {
+    const lists = (await htmlOf(path)).match(/<p class="empty">.*?<\/p>/g)
+    for (const list of lists)
+      assert.match(list.replace(/<[^>]+>/g, ''), /from 11-14 10:00:00 to 11-14 11:00:00/, path)
+  }
+  setArchive(await answer({ ...none, next: 'cursor' })())
+  for (const path of ['/traces', '/traces?gid=1', '/configs?show=handoffs'])
+    assert.doesNotMatch(
+      await textOf(path),
+      /from 11-14 10:00:00 to/,
+      `${path} has not searched all`,
+    )
+})
+
+test('a preview gives the pauses that recent handoffs had, or says that it knows none', async () => {
+  const moves = [{ shard: 1, from: 2, to: 1, keys: 10, bytes: 100 }]
+  const plan = { base: 2, moves, groups: [], warnings: [], forecast: { seconds: 1, pauseMs: 30 } }
+  rig.dashboard.services.clients.of(TOKEN.admin).shardmasters.plan = async () => plan
+  const path = '/reconfigure/plan?op=move&gid=1&shard=1'
+  const handoffs = [200_000, null, 700_000].map(pauseMicros => ({ pauseMicros }))
+  archiveOf().handoffs = answer({ handoffs })
+  assert.match(await textOf(path), /waited 200 ms to 700 ms in the last 2 handoffs/)
+  archiveOf().handoffs = answer({ handoffs: [] })
+  assert.match(await textOf(path), /an estimated 30 ms: the archive has no recent handoff/)
+  setArchive(FROZEN_ARCHIVE)
+  assert.match(await textOf(path), /an estimated 30 ms: the archive is unavailable/)
+})
+
+test('every list that is cut can be read to its end', async () => {
+  const shards = Array.from({ length: 330 }, (_, shard) => shard)
+  const [span] = (await archiveOf().instance(1, 7)).value.spans
+  const links = shards.map(id => ({ traceId: traceIdOf(id), spanId: span.spanId }))
+  const spans = shards.map(id => ({ ...span, name: `step ${id}`, spanId: `${id}`, events: [] }))
+  archiveOf().trace = answer({ spans: spans.with(0, { ...spans[0], links }) })
+  archiveOf().instance = answer({ spans: [{ ...span, links }] })
+  for (const path of [TRACE, REPLAY]) assert.ok((await htmlOf(path)).includes(traceIdOf(329)), path)
+  assert.match(await readToEnd(TRACE, 'rows'), /step 329 kv1a 82/)
+  assert.match(await readToEnd(TRACE, 'spans'), /step 329 82/)
+  const moves = shards.map(shard => ({ shard, from: 2, to: 1, keys: 7, bytes: 100 }))
+  const { shardmasters } = rig.dashboard.services.clients.of(TOKEN.admin)
+  shardmasters.plan = async () => ({ base: 2, moves, groups: [], warnings: [] })
+  assert.match(await readToEnd('/reconfigure/plan?op=leave&gid=2', 'moves'), / 329 g2 g1 7 /)
+  reconfigure({ op: 'join', gid: 2 })
+  await hold(shards.map(shard => ({ ...serving(shard), config: 3, peer: 2 })))
+  assert.match(await readToEnd('/groups/1', 'shards'), / 329 serving, being copied/)
+  const all = await linkOn('/configs', 'and 324 more shards')
+  assert.match(await readToEnd(all.split('#')[0], 'handoffs'), / 329 g1 g2 waiting/)
+  archiveOf().timeline = ({ before }) =>
+    answer({ entries: [{ ...span, text: before ?? 'newest' }], next: 'oldest' })()
+  assert.match(await textOf(await linkOn('/groups/1', 'Older')), /kv1a: oldest/)
+})
+
+test('every GET form that is refused keeps what was typed, and names the cause', async () => {
+  rig.cluster.fleet = fleetOf(4)
+  rig.nowMs += 60_000
+  await rig.poll()
+  // It is too long even for a key.
+  const typed = `wrong <entry>${'x'.repeat(KEY_BYTES_MAX)}`
+  const pages =
+    '/timeline /requests /traces /traces?name=paxos.instance /configs /shards /reconfigure ' +
+    '/machines /machines/m1 /nodes?gid=1 /clients /settings /keys?key=%25&keyAs=url /keys/delete'
+  const refused = new Set<string>()
+  for (const page of pages.split(' ')) {
+    const forms = (await htmlOf(page)).matchAll(
+      /<form[^>]* method="get" action="([^"]+)".*?<\/form>/gs,
+    )
+    for (const [form, action] of forms) {
+      const inputs = [...form.matchAll(/<input[^>]* name="(\w+)"[^>]*>/g)]
+      const selects = form.matchAll(/<select name="(\w+)"[^>]*><option value="([^"]*)"/g)
+      const sent = [
+        ...inputs
+          .filter(([tag]) => !tag.includes('checkbox'))
+          .map(([tag, name]) => [name, /value="([^"]*)"/.exec(tag)?.[1] ?? '']),
+        ...selects.map(([, name, value]) => [name, value]),
+      ]
+      for (const [, name] of inputs.filter(([tag]) => !/hidden|checkbox|range/.test(tag))) {
+        const path = `${action}?${new URLSearchParams({ ...Object.fromEntries(sent), [name]: typed })}`
+        const html = await htmlOf(path)
+        if (!/role="alert"|Ignored filters/.test(html)) continue
+        const input = new RegExp(`<input name="${name}"[^>]* value="wrong &lt;entry&gt;x+"`)
+        assert.ok(input.test(html), `${action} ${name}`)
+        refused.add(`${action} ${name}`)
+      }
+    }
+  }
+  for (const field of [
+    '/timeline from',
+    '/requests shard',
+    '/traces shard',
+    '/traces minMs',
+    '/traces/find id',
+    '/configs shard',
+    '/configs/compare a',
+    '/shards/find shard',
+    '/reconfigure/plan shards',
+    '/reconfigure/machines for',
+    '/nodes gid',
+    '/keys key',
+  ])
+    assert.ok(refused.has(field), field)
 })
 
 test('the replay names nodes, and has an axis and a legend', async () => {
@@ -201,7 +425,7 @@ test('Traces opens on what is notable in the time range, and its JSON form stays
   const text = await textOf('/traces')
   for (const line of [
     /kv1a became leader of group 1 120 ms/,
-    /kv2a did not become leader of group 2: its log is too far behind/,
+    /kv2a lost an election in group 2: its log is too far behind/,
     /Shard 1 from group 1 to 2: 9,000 keys, 3.8 MiB 400 ms/,
     /put by billing: group 1 had no leader \(and 5 more like it\)/,
     /get failed: its shard was moving/,
@@ -258,6 +482,24 @@ test('the pages pass axe on a desktop and a dark phone, and work by keyboard', a
     await tabTo(spans, 'main [name=gid]')
     await Promise.all([spans.waitForURL(/gid=1/), spans.keyboard.type('1\n')])
     assert.ok(await spans.locator('main [name=gid]').isVisible())
+    for (const [path, end] of [
+      [`${REPLAY}?step=0`, /step=1\d$/],
+      ['/configs/0', /num=3$/],
+    ] as const) {
+      const dragged = await open(path)
+      const slider = dragged.locator('[type=range]')
+      await slider.scrollIntoViewIfNeeded()
+      const { x, y, width, height } = await slider.boundingBox()
+      const loads = []
+      dragged.on('request', request => request.isNavigationRequest() && loads.push(request.url()))
+      await dragged.mouse.move(x + 5, y + height / 2)
+      await dragged.mouse.down()
+      await dragged.mouse.move(x + width - 2, y + height / 2, { steps: 20 })
+      await dragged.mouse.up()
+      await dragged.waitForURL(url => !url.href.endsWith(path))
+      assert.equal(loads.length, 1)
+      assert.match(loads[0], end)
+    }
     const page = await open(TRACE)
     await tabTo(page, '.waterfall a')
     await Promise.all([page.waitForURL(`**${REPLAY}`), page.keyboard.press('Enter')])
