@@ -18,6 +18,11 @@ import { classOf, type Ending } from './endings.ts'
 
 const PERIODS = 5
 const PERIOD_MS = (1000 * CLIENT_WINDOW_SECONDS) / PERIODS
+/**
+ * The newest period has only begun, so PERIODS cover less than the window. A report has one more:
+ * whoever reads it once per window then misses no request.
+ */
+export const REPORT_PERIODS = PERIODS + 1
 const FAILURE_PERIODS = (1000 * FAILURE_WINDOW_SECONDS) / PERIOD_MS
 
 type Checkpoint = {
@@ -133,9 +138,9 @@ export class ClientCounters {
     return this.period >= firstPeriodAt(nowMs) || this.watchLagSeconds > 0
   }
 
-  row(name: string, nowMs: number): ClientRow {
+  row(name: string, nowMs: number, periods: number = PERIODS): ClientRow {
     const { totals, watches, lastRefusal, lastFailure, watchLagSeconds } = this
-    const first = firstPeriodAt(nowMs)
+    const first = firstPeriodAt(nowMs, periods)
     const seconds = (nowMs - first * PERIOD_MS) / 1000
     const start = this.checkpoints.find(({ period }) => period >= first)
     const rateOf = (count: number, before = count): number =>

@@ -13,7 +13,7 @@ import {
   type ValueOf,
 } from '../../base/schema.ts'
 
-/** Rates and latencies cover at most this long. */
+/** Rates and latencies cover up to 2 s less than this in metrics, and up to 2 s more in a report. */
 export const CLIENT_WINDOW_SECONDS = 10
 /** Counts of failures cover at most this long, so that they include a client that calls rarely. */
 export const FAILURE_WINDOW_SECONDS = 20

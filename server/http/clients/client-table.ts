@@ -4,7 +4,7 @@
 
 import { type TokenEntry, tokenState } from '../../base/tokens.ts'
 import { type Caller, DASHBOARD_GRANT, type Grant, PEER_GRANT } from '../gate/auth.ts'
-import { ClientCounters, type RecentCalls } from './client-counters.ts'
+import { ClientCounters, REPORT_PERIODS, type RecentCalls } from './client-counters.ts'
 import { type ClientRefusal, type ClientRow, reasonOf, UNKNOWN_CLIENT } from './client-report.ts'
 import { classOf, type Ending } from './endings.ts'
 
@@ -106,7 +106,7 @@ export class ClientTable {
   }
 
   rows(nowMs = performance.now()): readonly ClientRow[] {
-    return [...this.byName].map(([name, client]) => client.row(name, nowMs))
+    return [...this.byName].map(([name, client]) => client.row(name, nowMs, REPORT_PERIODS))
   }
 
   /** The rows of the clients that have traffic within the window. */

@@ -52,6 +52,16 @@ test('rates cover the window, and leave out redirects and scrapes', () => {
   assert.equal(traffic.clients.activeRows(70_000), [])
 })
 
+test('reports that are read every 10 s miss no request', () => {
+  for (let readAt = 20_000; readAt < 22_000; readAt += 250) {
+    for (let sentAt = readAt + 50; sentAt < readAt + 10_000; sentAt += 250) {
+      const traffic = new Traffic()
+      send(traffic, 'web', sentAt)
+      assert.ok(traffic.clients.rows(readAt + 10_000)[0].requests > 0, `${sentAt} after ${readAt}`)
+    }
+  }
+})
+
 test('metrics name a heavy and a refused token that come after thousands, and no secret', () => {
   const traffic = new Traffic()
   const { clients } = traffic
