@@ -1,5 +1,6 @@
 // The overview's short list of clients: those with errors, then the busiest.
 
+import { CLIENT_WINDOW_SECONDS } from '../../ops/cluster-state/clients.ts'
 import type { TopClient } from '../../ops/monitoring/alerts/findings/client-findings.ts'
 import { linkTo } from '../model/time-range.ts'
 import { micros, short } from './format.ts'
@@ -11,7 +12,7 @@ const HEAD = [
   'Client',
   ['Requests/s', 'num'],
   ['Failed/s', 'num'],
-  ['p99', 'num', 'The latency that 99 of 100 requests stay below'],
+  ['p99', 'num', 'The latency that 99 of 100 requests stay below, at the slowest node'],
 ] as const
 
 export function TopClients({ clients }: { readonly clients: readonly TopClient[] }) {
@@ -19,7 +20,15 @@ export function TopClients({ clients }: { readonly clients: readonly TopClient[]
     .toSorted((one, other) => errorsOf(other) - errorsOf(one) || other.requests - one.requests)
     .slice(0, CLIENTS_SHOWN)
   return (
-    <Panel title="Top clients" note={<a href="/clients">all</a>} class="top-clients">
+    <Panel
+      title="Top clients"
+      note={
+        <>
+          last {CLIENT_WINDOW_SECONDS} s, shardmasters included; <a href="/clients">all</a>
+        </>
+      }
+      class="top-clients"
+    >
       {shown.length === 0 ? (
         <Empty>No node reports an active client.</Empty>
       ) : (

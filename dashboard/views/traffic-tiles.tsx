@@ -2,7 +2,7 @@
 
 import { FAILURE_CLASSES } from '../../ops/cluster-state/clients.ts'
 import type { TrafficPoint } from '../model/traffic.ts'
-import { micros, short } from './format.ts'
+import { micros, seconds, short } from './format.ts'
 import { Chart, peakOf } from './plot.tsx'
 import { GAP_MS } from './svg.ts'
 
@@ -17,7 +17,7 @@ const latency = (value: number): string => micros(value * 1e6)
 export function TrafficTiles({ traffic, at }: TrafficProps) {
   const now = traffic.findLast(point => at - point.at <= GAP_MS)
   const common = { traffic, at, now }
-  const idle = now?.requests === 0 ? 'no requests' : 'unknown'
+  const idle = typeof now?.requests === 'number' ? 'none was timed' : 'unknown'
   return (
     <div class="vitals">
       <Tile
@@ -26,7 +26,11 @@ export function TrafficTiles({ traffic, at }: TrafficProps) {
         figure="requests"
         unit={rate}
         href="/timeline?from=15m"
-        detail={typeof now?.requests === 'number' ? '' : 'unknown'}
+        detail={
+          typeof now?.requests === 'number'
+            ? `at the groups, over ${seconds(Math.round((now.at - now.since) / 1000))}`
+            : 'unknown'
+        }
       />
       <Tile
         {...common}
@@ -47,7 +51,7 @@ export function TrafficTiles({ traffic, at }: TrafficProps) {
         figure="p99"
         unit={latency}
         href="/timeline?from=15m&view=groups"
-        detail={now?.p50 ? `median ${latency(now.p50)}` : idle}
+        detail={now?.p50 ? `median ${latency(now.p50)}, in the slowest group` : idle}
       />
     </div>
   )

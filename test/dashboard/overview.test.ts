@@ -63,6 +63,13 @@ test('failures of every class are errors', async () => {
   assert.match(await traffic(), /Errors 22\/s 16\/s rejected, 4\/s unserved, 2\/s dropped/)
 })
 
+test('requests to the shardmasters alone do not make the overview contradict itself', async () => {
+  site.rig.cluster.metrics.get(site.urls[0][0])['client_requests_per_second{token="web"}'] = 1.2
+  await site.run(4)
+  assert.match(await traffic(), /Requests 0\/s at the groups, over 10 s/)
+  assert.match(await textOf('/overview/-/clients'), /10 s, shardmasters included.* web 1\.2/)
+})
+
 test('bytes outweigh small requests', async () => {
   const gauges = site.rig.cluster.metrics.get(site.urls[1][0])
   gauges['client_requests_per_second{token="chatty"}'] = 23
