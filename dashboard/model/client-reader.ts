@@ -5,6 +5,7 @@ import {
   type ClientList,
   type ClientQuery,
   type LockList,
+  type LockQuery,
   lockQueue,
   readClients,
   readLocks,
@@ -33,9 +34,9 @@ export function usageOf(access: KeyAccess): Promise<Usage> {
   return fromNodes(access, access.view.nodes, readUsage)
 }
 
-export function locksOf(access: KeyAccess, name: string | undefined): Promise<LockList> {
+export function locksOf(access: KeyAccess, query: LockQuery): Promise<LockList> {
   const nodes = access.view.nodes.filter(({ status }) => status?.kind === 'shardkv')
-  return fromNodes(access, nodes, (urls, call) => readLocks(urls, { name }, call))
+  return fromNodes(access, nodes, (urls, call) => readLocks(urls, query, call))
 }
 
 /** Null unless the key was renewed as a lock, or clients wait for it. */

@@ -1,6 +1,7 @@
 // What each client or keyspace has sent within a time range, from the recorded samples.
 
 import { type ClientPart, figuresOver, recordedMsOf } from '../recorder/client-history.ts'
+import { KEPT_CLIENTS_MAX } from '../recorder/client-sample.ts'
 import type { Recorder } from '../recorder/recorder.ts'
 import { wholeParam } from './params.ts'
 import { rangeOf, type TimeRange } from './time-range.ts'
@@ -17,6 +18,8 @@ export type ClientTotals = {
   readonly range: TimeRange
   /** How much of the range was recorded. */
   readonly recordedMs: number
+  /** Whether a sample may have had no room for all that were active. */
+  readonly isCrowded: boolean
   /** The requests of all, and the number of rows that match the search. */
   readonly requests: number
   readonly count: number
@@ -38,7 +41,7 @@ export async function totalsOf(
   const recordedMs = recordedMsOf(samples, part)
   const seconds = recordedMs / 1000
   const all = figuresOver(samples, part)
-    .filter(([name, one]) => !name.includes('/') && one.requests + one.failed + one.bytes > 0)
+    .filter(([name, one]) => !isMethod(name) && one.requests + one.failed + one.bytes > 0)
     .map(([name, { requests, failed, conflicts, bytes, p99 }]) => ({
       name,
       requests: requests * seconds,
@@ -57,7 +60,15 @@ export async function totalsOf(
   const skip = skipIn(query.get('skip'), found.length)
   const requests = all.reduce((sum, one) => sum + one.requests, 0)
   const rows = found.slice(skip, skip + CLIENTS_PER_PAGE)
-  return { range, recordedMs, requests, count: found.length, by, skip, rows }
+  const isCrowded = samples.some(
+    sample =>
+      Object.keys(sample[part] ?? {}).filter(name => !isMethod(name)).length > KEPT_CLIENTS_MAX,
+  )
+  return { range, recordedMs, isCrowded, requests, count: found.length, by, skip, rows }
+}
+
+function isMethod(row: string): boolean {
+  return row.includes('/')
 }
 
 /** The first row of a page. A list that has shrunk below it starts over. */

@@ -24,7 +24,7 @@ import type { Recorder } from '../recorder/recorder.ts'
 import { clientIn } from '../recorder/sample.ts'
 import { ClientCharts, type ClientHistory } from '../views/client-charts.tsx'
 import { ClientFindings } from '../views/client-findings.tsx'
-import { ClientTable, LastUsed, type Listing, Pages, Watches } from '../views/client-table.tsx'
+import { ClientTable, LastAccepted, type Listing, Pages, Watches } from '../views/client-table.tsx'
 import { ClientTotalsPanel } from '../views/client-totals.tsx'
 import { ago, bytes, short } from '../views/format.ts'
 import { visible } from '../views/html.ts'
@@ -94,7 +94,9 @@ export const clientsPage = page<ClientsModel>({
         <ClientTotalsPanel totals={totals} listing={{ path: PATH, query }} subject="Client" />
       ),
     history: ({ history }) => history && <ClientCharts {...history} />,
-    locks: model => <Locks list={model.locks} />,
+    locks: ({ locks }, { query }) => (
+      <Locks list={locks} skip={locksSkippedIn(query)} listing={{ path: PATH, query }} />
+    ),
     clients: (model, { query }) => <Traffic {...model} listing={{ path: PATH, query }} />,
   },
 })
@@ -125,7 +127,7 @@ async function load({
   const at = services.nowMs()
   const [list, locks, findings, totals, history] = await Promise.all([
     clientsOf(access, query),
-    hasRole(session, 'reader') ? locksOf(access, name) : null,
+    hasRole(session, 'reader') ? locksOf(access, { name, skip: locksSkippedIn(given) }) : null,
     findingsOn(linkTo(PATH, { token: name ?? null }), services),
     name === undefined ? totalsOf('clients', given, { recorder, now: at }) : null,
     name === undefined ? null : historyOf(name, rangeOf(given, at), recorder),
@@ -134,6 +136,10 @@ async function load({
   const clients = list.clients.slice(first, first + CLIENTS_PER_PAGE)
   const hasMore = list.hasMore || first + clients.length < list.clients.length
   return { ...list, clients, hasMore, skip: first, at, query, findings, locks, totals, history }
+}
+
+function locksSkippedIn(query: URLSearchParams): number {
+  return skipIn(query.get('skipLocks'), Number.MAX_SAFE_INTEGER)
 }
 
 async function historyOf(
@@ -191,6 +197,7 @@ function Traffic(model: ClientsModel & { readonly listing: Listing }) {
       </Panel>
     )
   }
+  const isAtLimit = model.hasMore && skip + clients.length >= CLIENT_LIMIT_MAX
   const note = `last ${seconds} s; each operation of a batch counts`
   if (query.name !== undefined)
     return (
@@ -206,8 +213,9 @@ function Traffic(model: ClientsModel & { readonly listing: Listing }) {
         field="skipNow"
         skip={skip}
         shown={clients.length}
-        count={model.hasMore ? null : skip + clients.length}
+        count={model.hasMore && !isAtLimit ? null : skip + clients.length}
       />
+      {isAtLimit && <p class="dim">The nodes list no more than these. Search to see the others.</p>}
     </Panel>
   )
 }
@@ -252,7 +260,7 @@ function Details({ client, nowMs }: { readonly client: Client; readonly nowMs: n
       </dd>
       <dt>Last used</dt>
       <dd>
-        <LastUsed at={client.lastUsedAt} nowMs={nowMs} />
+        <LastAccepted client={client} nowMs={nowMs} />
       </dd>
     </dl>
   )

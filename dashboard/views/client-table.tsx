@@ -38,6 +38,18 @@ export function LastUsed({ at, nowMs }: { readonly at: number | null; readonly n
   return at === null ? <span class="dim">not seen</span> : <Time ms={at} text={ago(at, nowMs)} />
 }
 
+export function LastAccepted({
+  client,
+  nowMs,
+}: {
+  readonly client: Client
+  readonly nowMs: number
+}) {
+  if (client.lastUsedAt === null && client.lastRefusal !== null)
+    return <span class="dim">only refused</span>
+  return <LastUsed at={client.lastUsedAt} nowMs={nowMs} />
+}
+
 export function Watches({ watches, watchLagSeconds: lag }: Client) {
   const text = `${whole(watches)}${lag < 1 ? '' : `, up to ${whole(Math.round(lag))} s behind`}`
   return <span class={lag > WATCH_BEHIND_SECONDS ? 'bad' : ''}>{text}</span>
@@ -81,15 +93,17 @@ export function Pages(props: {
   readonly skip: number
   readonly shown: number
   readonly count: number | null
+  readonly size?: number
 }) {
-  const { listing, field, skip, shown, count } = props
+  const { listing, field, skip, shown, count, size = CLIENTS_PER_PAGE } = props
   const hasMore = count === null || skip + shown < count
   if (skip === 0 && !hasMore) return null
   const hrefAt = (first: number): string => hrefOf(listing, { [field]: first > 0 ? first : null })
+  const rows = shown === 0 ? 'No rows' : `Rows ${whole(skip + 1)} to ${whole(skip + shown)}`
   return (
     <p class="dim">
-      {`Rows ${whole(skip + 1)} to ${whole(skip + shown)}${count === null ? '' : ` of ${whole(count)}`}. `}
-      {skip > 0 && <a href={hrefAt(skip - CLIENTS_PER_PAGE)}>Previous page</a>}{' '}
+      {`${rows}${count === null ? '' : ` of ${whole(count)}`}. `}
+      {skip > 0 && <a href={hrefAt(skip - size)}>Previous page</a>}{' '}
       {hasMore && <a href={hrefAt(skip + shown)}>Next page</a>}
     </p>
   )
@@ -147,7 +161,7 @@ function Row({ client, nowMs }: { readonly client: Client; readonly nowMs: numbe
         <Watches {...client} />
       </td>
       <td class="num minor">
-        <LastUsed at={client.lastUsedAt} nowMs={nowMs} />
+        <LastAccepted client={client} nowMs={nowMs} />
       </td>
     </tr>
   )

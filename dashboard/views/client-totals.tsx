@@ -2,6 +2,7 @@
 
 import type { ClientTotal, ClientTotals, TotalOrder } from '../model/client-totals.ts'
 import { linkTo } from '../model/time-range.ts'
+import { FURTHER_CLIENTS_MAX, KEPT_CLIENTS_MAX } from '../recorder/client-sample.ts'
 import { type Column, type Listing, Pages, Share, SortedHead } from './client-table.tsx'
 import { bytes, seconds, short, whole } from './format.ts'
 import { Empty, Panel } from './layout.tsx'
@@ -64,6 +65,11 @@ export function ClientTotalsPanel({ totals, listing, subject }: Props) {
             </tbody>
           </table>
         </section>
+      )}
+      {totals.isCrowded && (
+        <p class="dim">
+          {`Only ${KEPT_CLIENTS_MAX + FURTHER_CLIENTS_MAX} are recorded at a time, so quiet ones may be missing or too low.`}
+        </p>
       )}
       <Pages listing={listing} field="skip" skip={skip} shown={rows.length} count={count} />
     </Panel>

@@ -3,9 +3,10 @@
 import { heldText } from '../../ops/cluster-state/client-text.ts'
 import type { LockList } from '../../ops/cluster-state/clients.ts'
 import { isGeneratedLabel } from '../../server/client/locks/info.ts'
+import { LOCKS_LISTED_MAX } from '../../server/telemetry/clients/lock-report.ts'
 import type { KeyLock } from '../model/client-reader.ts'
 import { keyUrl } from '../model/key-form.ts'
-import { ClientLink } from './client-table.tsx'
+import { ClientLink, type Listing, Pages } from './client-table.tsx'
 import { plural, whole } from './format.ts'
 import { cut, visible } from './html.ts'
 import { Empty, Notice, Panel, Table } from './layout.tsx'
@@ -14,7 +15,12 @@ import { Folded } from './long-list.tsx'
 const LABELS_SHOWN = 10
 
 /** `list` is null if the viewer may not read keys. */
-export function Locks({ list }: { readonly list: LockList | null }) {
+export function Locks(props: {
+  readonly list: LockList | null
+  readonly skip: number
+  readonly listing: Listing
+}) {
+  const { list, skip, listing } = props
   if (list === null || list.count === 0) {
     const none =
       list?.nodes === 0
@@ -31,9 +37,8 @@ export function Locks({ list }: { readonly list: LockList | null }) {
     )
   }
   const { locks, count } = list
-  const part = count > locks.length ? `${locks.length} of ${whole(count)}, ` : ''
   return (
-    <Panel title="Locks" note={`${part}longest queue first`}>
+    <Panel title="Locks" note="longest queue first">
       <Table
         label="Locks"
         head={['Lock', 'Holder', ['Held for', 'num'], ['Waiting', 'num'], 'Waiters']}
@@ -55,6 +60,14 @@ export function Locks({ list }: { readonly list: LockList | null }) {
           </tr>
         ))}
       </Table>
+      <Pages
+        listing={listing}
+        field="skipLocks"
+        skip={skip}
+        shown={locks.length}
+        count={count}
+        size={LOCKS_LISTED_MAX}
+      />
     </Panel>
   )
 }

@@ -18,6 +18,7 @@ import {
   usageReport,
 } from '../../server/http/clients/client-report.ts'
 import { SOURCES_LISTED } from '../../server/http/clients/failed-handshakes.ts'
+import { LEASES_MAX } from '../../server/telemetry/clients/lock-activity.ts'
 import {
   byUrgency,
   LOCKS_LISTED_MAX,
@@ -83,6 +84,11 @@ export type ClientList = Memory & {
 
 /** `lastUsedAt` maps a token's name to ms since 1970. */
 export type Usage = Memory & { readonly lastUsedAt: ReadonlyMap<string, number> }
+export type LockQuery = {
+  readonly name?: string | undefined
+  readonly key?: string
+  readonly skip?: number
+}
 export type LockList = Coverage & { readonly count: number; readonly locks: readonly LockRow[] }
 
 export async function readClients(
@@ -139,17 +145,21 @@ export async function readUsage(urls: readonly string[], call: Call): Promise<Us
   return { ...coverage, since: latestStart(reports), lastUsedAt }
 }
 
-/** `urls` are those of shardkv nodes. `name` selects the locks of one token, and `key` one lock. */
+/**
+ * `urls` are those of shardkv nodes. `name` selects the locks of one token, `key` one lock, and
+ * `skip` a later page.
+ */
 export async function readLocks(
   urls: readonly string[],
-  query: { readonly name?: string | undefined; readonly key?: string },
+  { skip = 0, ...query }: LockQuery,
   call: Call,
 ): Promise<LockList> {
-  const path = pathOf('/v1/clients/locks', query)
+  const end = skip + LOCKS_LISTED_MAX
+  const path = pathOf('/v1/clients/locks', { ...query, limit: skip && Math.min(end, LEASES_MAX) })
   const { reports, ...coverage } = await readReports(urls, { ...call, path }, locksReport)
   const locks = reports.flatMap(report => report.locks).sort(byUrgency)
   const count = reports.reduce((sum, report) => sum + report.count, 0)
-  return { ...coverage, count, locks: locks.slice(0, LOCKS_LISTED_MAX) }
+  return { ...coverage, count, locks: locks.slice(skip, end) }
 }
 
 function latestStart(reports: readonly { readonly since: number }[]): number | null {

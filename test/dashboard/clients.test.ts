@@ -161,4 +161,19 @@ test('the pages pass axe and fit a phone', async () => {
   assert.equal(rig.faults, [])
 })
 
+test('the locks can be read to their end', async () => {
+  const authorization = `Bearer ${secretOf('worker')}`
+  const hold = async (_, at) => {
+    const url = `${cluster.access.url}/v1/locks/many/${at}?ttl=600`
+    const taken = await fetch(url, { method: 'POST', headers: { authorization } })
+    await taken.text()
+    // A lock without waiters is listed once it has been renewed.
+    const headers = { authorization, 'if-match': taken.headers.get('etag') }
+    assert.ok((await fetch(url, { method: 'PUT', headers })).ok)
+  }
+  await Promise.all(Array.from({ length: 105 }, hold))
+  await shows('/clients', /Rows 1 to 100 of 106\. Next page/)
+  await shows('/clients?skipLocks=100', /Waiters( many\/\d+ worker [^/]*){6} Rows 101 to 106 of/)
+})
+
 test.run()

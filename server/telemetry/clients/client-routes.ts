@@ -23,7 +23,7 @@ import { type Problem, problem } from '../../http/gate/problem.ts'
 import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
 import type { Traffic } from '../../http/traffic.ts'
 import type { KeyspaceFigures } from '../../shardkv/keyspaces/upkeep.ts'
-import type { LockActivity } from './lock-activity.ts'
+import { LEASES_MAX, type LockActivity } from './lock-activity.ts'
 import { LOCKS_LISTED_MAX, locksReport } from './lock-report.ts'
 
 type Reporting = {
@@ -82,31 +82,36 @@ export function clientRoutes(): readonly Route<Reporting>[] {
 }
 
 export function clientLocksRoute(): Route<{ readonly locks: LockActivity }> {
+  const limit = { type: 'integer', minimum: 1, maximum: LEASES_MAX, default: LOCKS_LISTED_MAX }
   return {
     method: 'GET',
     path: '/v1/clients/locks',
     role: 'reader',
     scope: 'key',
-    query: ['name', 'key'],
+    query: ['name', 'key', 'limit'],
     doc: {
       operationId: 'clientLocks',
-      summary: `Up to ${LOCKS_LISTED_MAX} locks of the group that this node leads, the longest queue first`,
+      summary: 'The locks of the group that this node leads, the longest queue first',
       description:
         'A follower lists none. A token with a prefix gets only the locks with that prefix.',
       parameters: [
         parameter('name', 'only locks that the token with this name holds or waits for'),
         parameter('key', 'only this lock'),
+        parameter('limit', 'the most rows', limit),
       ],
       responses: responsesOf(locksReport),
     },
     handle: ({ query, grant }, { locks: activity }) => {
       const name = query.get('name')
+      const rowsMax = Number(query.get('limit') ?? LOCKS_LISTED_MAX)
+      if (!Number.isInteger(rowsMax) || rowsMax < 1 || rowsMax > LEASES_MAX)
+        return problem('bad-request', `limit must be 1 to ${LEASES_MAX}`)
       const rows = activity
         .all()
         .filter(({ key }) => key === (query.get('key') ?? key))
         .filter(({ key }) => grant?.rights?.allowsKey('read', key) ?? true)
         .filter(row => name === undefined || row.holder === name || row.waiters.includes(name))
-      const locks = rows.slice(0, LOCKS_LISTED_MAX).map(row => ({ ...row, key: textOf(row.key) }))
+      const locks = rows.slice(0, rowsMax).map(row => ({ ...row, key: textOf(row.key) }))
       return jsonResponse({ count: rows.length, locks })
     },
   }
