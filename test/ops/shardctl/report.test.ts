@@ -7,6 +7,8 @@ import { gunzipSync } from 'node:zlib'
 import { resourceFromAttributes } from '@opentelemetry/resources'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Bundle } from '../../../ops/procedures/report/bundle.ts'
+import { addArchive } from '../../../ops/procedures/report/processes.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { PEER_TOKEN, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
@@ -150,6 +152,19 @@ test('a report has status, findings, metrics and traces, but no keys, values or 
   assert.ok(slowest.every(({ ballot, acceptors }) => /^\d+\.0/.test(ballot) && acceptors === '0'))
   assert.is(disks.length, 3)
   assert.ok(moves.some(move => move.shard === 0 && move.pause_ms !== null))
+})
+
+test('with one of two archives dead, a report counts the spans that it has', async () => {
+  const dead = (await ClusterArchive.plan()).url
+  const bundle = new Bundle(join(cluster.folder, 'half'))
+  const access = { token: TOKEN, timeoutMs: 60_000 }
+  await addArchive(bundle, [dead, archive.url], access, { from: '1h', spansPerClass: 100_000 })
+  const { length } = rowsOf(bundle.files.get('traces.db'), 'SELECT id FROM spans')
+  assert.ok(length > 100)
+  const parts = bundle.missing.map(({ part }) => part).sort()
+  const spans = `any spans beyond the ${length} in traces.db`
+  assert.equal(parts, [spans, 'archive/audit.json', 'archive/metrics.txt'])
+  assert.match(bundle.missing.at(-1).reason, dead)
 })
 
 test('with a group dead, a report has the finding, the other nodes, and at most --spans per class', async () => {
