@@ -6,6 +6,7 @@ import { whole } from './format.ts'
 import { visible } from './html.ts'
 import { colourOf } from './layout.tsx'
 import { machineHref } from './machine-table.tsx'
+import { shortener } from './short-names.ts'
 
 type MachinesProps = { readonly machines: readonly MachineSummary[] }
 
@@ -33,6 +34,7 @@ export function MachineCards({ machines }: MachinesProps) {
 /** One small tile per machine, with its replicas, zone by zone. */
 export function MachineGrid({ machines }: MachinesProps) {
   const zones = [...new Set(machines.map(({ zone }) => zone ?? ''))].sort()
+  const shorten = shortener(machines.map(({ name }) => name))
   return (
     <div class="machine-grid">
       {zones.map(zone => (
@@ -52,7 +54,10 @@ export function MachineGrid({ machines }: MachinesProps) {
                 tabindex={-1}
                 title={visible(`${one.name}: ${one.state}`)}
               >
-                <b>{visible(one.name) + { ok: '', note: '', warn: ' !', bad: ' ✕' }[one.level]}</b>
+                <b>
+                  {visible(shorten(one.name)) +
+                    { ok: '', note: '', warn: ' !', bad: ' ✕' }[one.level]}
+                </b>
                 {one.replicas.slice(0, PIPS_SHOWN).map(replica => (
                   <Pip {...replica} />
                 ))}

@@ -14,15 +14,13 @@ import { healthyText, MachineCards } from './machine-cards.tsx'
 import { machineHref } from './machine-table.tsx'
 import { outageList } from './shard-map.ts'
 import { ShardStrip } from './shard-strip.tsx'
+import { shortener } from './short-names.ts'
 
 type Props = {
   readonly picture: Picture
   /** Whether the viewer may open traces. */
   readonly canRead: boolean
 }
-
-/** About this many fit into the head of a machine's column. */
-const LANE_CHARACTERS = 8
 
 /** The frame around the live parts `machines`, `map` and `config`. */
 export function PicturePanel(props: {
@@ -114,7 +112,7 @@ function MoveDialog() {
 
 export function PictureMachines({ picture }: Pick<Props, 'picture'>) {
   const { machines, hasLanes, machineLoads } = picture
-  const names = machines.map(({ name }) => name)
+  const shorten = shortener(machines.map(({ name }) => name))
   const heading = (
     <div class="row-name">
       <b>Machines</b> <a href="/machines">{healthyText(machines)}</a>
@@ -134,7 +132,7 @@ export function PictureMachines({ picture }: Pick<Props, 'picture'>) {
         {machines.map(machine => (
           <LaneHead
             machine={machine}
-            label={laneLabel(machine.name, names)}
+            label={shorten(machine.name)}
             load={machineLoads.get(machine.name)}
           />
         ))}
@@ -142,18 +140,6 @@ export function PictureMachines({ picture }: Pick<Props, 'picture'>) {
       <ShardsHeading picture={picture} />
     </div>
   )
-}
-
-/** The style cuts a long name at its end, where addresses and numbered names differ. */
-function laneLabel(name: string, names: readonly string[]): string {
-  if (names.length === 1 || name.length <= LANE_CHARACTERS) return name
-  let start = 0
-  for (const { index } of name.matchAll(/[._-](?=.)/g)) {
-    if (!names.every(other => other.startsWith(name.slice(0, index + 1)))) break
-    start = index + 1
-    if (name.length - start < LANE_CHARACTERS) break
-  }
-  return start === 0 ? name : `…${name.slice(start)}`
 }
 
 function LaneHead(props: {
@@ -269,6 +255,7 @@ function Replicas({ row, picture, canRead }: Props & { readonly row: Row }) {
   // All replicas lead to the same page, so the keyboard stops at one.
   const stop = replicas.find(({ state }) => state === 'leader') ?? replicas[0]
   const isAlone = picture.machines.length === 1
+  const shorten = shortener(picture.machines.map(({ name }) => name))
   const link = (replica: PlacedReplica) => (
     <a
       class="replica"
@@ -278,7 +265,7 @@ function Replicas({ row, picture, canRead }: Props & { readonly row: Row }) {
     >
       <i class={`pip ${replica.state}`} />
       {(isAlone || !picture.hasLanes) && (
-        <span>{visible(isAlone ? replica.name : replica.machine)}</span>
+        <span>{visible(isAlone ? replica.name : shorten(replica.machine))}</span>
       )}
     </a>
   )

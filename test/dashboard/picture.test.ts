@@ -45,6 +45,19 @@ test('a shard is as wide as its data and as full as its load, or the reverse', a
   assert.match(textOf(await get('/reconfigure')), / 0 g1 39.1 KiB 20\/s 1 g2 9.8 KiB 0\/s /)
 })
 
+test('the tiles of a large cluster also show the part of a name that differs', async () => {
+  const site = new SimulatedDeployment({ machines: 14, groups: 2 })
+  for (const [at, machine] of site.rig.cluster.fleet.machines.entries())
+    machine.name = `192.168.100.${at + 1}`
+  const get = await visit(site.rig)
+  await site.run(3, {})
+  for (const path of ['/overview/-/machines', '/overview/-/map', '/machines/-/machines']) {
+    const labels = [...(await get(path)).matchAll(/<(?:b|span)>([^<]*100\.\d+)</g)]
+    assert.ok(labels.length >= 9, path)
+    for (const [, label] of labels) assert.match(label, /^…100\.\d+$/, path)
+  }
+})
+
 test("machines' columns show the part of their names that differs", async () => {
   const site = new SimulatedDeployment({ machines: 3, groups: 1 })
   const get = await visit(site.rig)
