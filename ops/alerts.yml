@@ -832,7 +832,7 @@ groups:
         annotations:
           summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }}: its disk is full"
           description: "At most the reserve is left. Unless a majority of its group has space, writes that add data get 507; reads and deletes continue."
-          action: "Free or add space, delete keys, or move shards away."
+          action: "Free or add space, delete keys (shardctl du finds the largest), or move shards away with shardctl move."
           panel: "storage: Disk full"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskfull"
       - alert: ShardglassWritesMayBeLost
@@ -853,7 +853,7 @@ groups:
           or
           (
             (shardglass_disk_free_bytes unless on (cluster, role, group, replica, instance) up == 0) / (shardglass_disk_size_bytes unless on (cluster, role, group, replica, instance) up == 0) < 0.4
-            and predict_linear(shardglass_disk_free_bytes[1h], 4 * 3600) < 0
+            and predict_linear(shardglass_disk_free_bytes[1h], 14400) < 0
           )
         for: 300s
         labels:
@@ -861,7 +861,7 @@ groups:
         annotations:
           summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has {{ $value | humanizePercentage }} of its disk free"
           description: "Less than 10 % is free, or less than 40 % is free and the disk will fill within four hours at the rate of the last hour."
-          action: "Add space, or move shards away."
+          action: "Free or add space, delete keys (shardctl du finds the largest), or move shards away with shardctl move."
           panel: "storage: Free disk space"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskfilling"
       - alert: ShardglassStoreBehind

@@ -19,6 +19,7 @@ const COMMAND_LINE = /shardctl((?: (?!shardctl)[\w.:/-]*\w)+)/g
 const MACHINES = link('machines', '/machines')
 const NODES = link('nodes', '/nodes')
 const RECONFIGURE = link('reconfigure', '/reconfigure')
+const MOVE_SHARDS = link('move shards', '/reconfigure')
 const KEYSPACES = link('keyspaces', TENANT_PAGE)
 
 const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
@@ -40,6 +41,8 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ['balance', args => plan('balance…', balanceFields(args))],
   ['balancer on', () => link('turn it on…', fleetPlanUrl({ op: 'balancer', to: 'on' }))],
   ['balancer status', () => link('balancer', '/shards')],
+  ['move', () => MOVE_SHARDS],
+  ['du', () => link('keys', '/keys')],
   ['defrag', () => link('defragment…', DEFRAG_PATH)],
   ['status', () => NODES],
   ['members', () => NODES],
@@ -58,15 +61,11 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ['limit set', ([kind, name]) => (kind === 'keyspace' ? keyspaceLink(name) : null)],
 ])
 
-const MOVE_SHARDS = link('move shards', '/reconfigure')
-
 /** Condition → the remedy that its advice describes without a command. */
 const BY_CONDITION: ReadonlyMap<string, Link> = new Map([
   // A minority gets no advice. The page offers nothing until the other machines are said to be off.
   [MINORITY, link('recovery, if they are lost', recoveryUrl('all'))],
   ['ShardglassApplyBehind', MOVE_SHARDS],
-  ['ShardglassDiskFilling', MOVE_SHARDS],
-  ['ShardglassDiskFull', MOVE_SHARDS],
   ['ShardglassDiskSlow', MACHINES],
   ['ShardglassEventLoopSaturated', MOVE_SHARDS],
   ['ShardglassOverloaded', RECONFIGURE],

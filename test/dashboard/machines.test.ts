@@ -7,6 +7,7 @@ import { ShardglassError } from '../../server/client/clerk.ts'
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { MIB, ModelCluster } from '../server/shardmaster/balancer/model-cluster.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { SimulatedDeployment } from '../support/dashboard/simulated-deployment.ts'
 import {
   FLEET_NOW,
   fleetGauges,
@@ -350,6 +351,49 @@ test('a cluster in which no machine runs the archive is not good', async () => {
   show(fleetOf(4, {}, { m1: { services: [] } }))
   await later()
   assert.match(verdict().headline, /^No machine runs the trace archive/)
+})
+
+test('after a recovery, the steps to full strength are buttons that follow the state', async () => {
+  const site = new SimulatedDeployment({ machines: 4, groups: 1 })
+  const { fleet, config, statuses } = site.rig.cluster
+  const admin = await site.rig.login(TOKEN.admin)
+  const reader = await site.rig.login(TOKEN.reader)
+  const stepsFor = async (login = admin) => {
+    await site.run(2)
+    const html = await (await site.rig.get('/machines/-/state', login)).text()
+    return /<ol class="next-steps">.*<\/ol>/s.exec(html)?.[0] ?? ''
+  }
+  const buttonsFor = async (login = admin) =>
+    [...(await stepsFor(login)).matchAll(/class="button"[^>]*>(.*?)…/g)].map(([, label]) => label)
+  try {
+    for (const name of ['m2', 'm3']) site.kill(name)
+    assert.equal(await stepsFor(), '', 'machines that are merely down are not given up')
+    const survivor = statuses.get(site.urls[0][0])
+    survivor.members = survivor.members.slice(0, 1)
+    site.rig.cluster.config = { ...config, num: config.num + 1, cause: { op: 'rebuild', from: 2 } }
+    fleet.pausedBy = 'the recovery of the shardmasters'
+    assert.match(await stepsFor(), /at least 1 new machine.*--join 127.9.0.1:4100,127.9.0.4:4100/s)
+    assert.deepEqual(await buttonsFor(), ['Resume'])
+    fleet.pausedBy = null
+    fleet.machines.push(machineOf(5))
+    assert.deepEqual(await buttonsFor(), ['Decommission m2', 'Decommission m3'])
+    assert.deepEqual(await buttonsFor(reader), [])
+    fleet.machines[1].state = 'decommissioning'
+    assert.deepEqual(await buttonsFor(), ['Decommission m3'])
+    for (const machine of fleet.machines.slice(1, 3)) machine.state = 'retired'
+    assert.equal(await stepsFor(), '')
+  } finally {
+    await site.rig.stop()
+  }
+})
+
+test('an advice links to its remedy, and for a role that may not follow it to nothing', async () => {
+  killM2()
+  await later()
+  const remedy = '<a href="/reconfigure/machines?op=decommission&amp;name=m2">decommission m2…</a>'
+  assert.ok((await htmlOf('/overview/-/health')).includes(remedy))
+  const forReader = await textOf('/overview/-/health', await rig.login(TOKEN.reader))
+  assert.match(forReader, /decommission m2\. details runbook/)
 })
 
 test.run()

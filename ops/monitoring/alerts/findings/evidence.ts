@@ -8,6 +8,10 @@ import { roleOf, type Scraped } from '../scrape.ts'
 const SERVED = 'max by (group) (shardglass_shards{phase="serving"})'
 const CORES = 'rate(shardglass_system_cpu_capacity_seconds_total[1m])'
 
+/** How far ahead the free space of a disk is predicted. */
+export const FORECAST_SECONDS = 4 * 3600
+export const FREE_BYTES_LATER = `predict_linear(shardglass_disk_free_bytes[1h], ${FORECAST_SECONDS})`
+
 /** Queries that supply details for the text of findings. No condition depends on them. */
 export const DETAIL_QUERIES = {
   ...LINK_QUERIES,
@@ -29,6 +33,11 @@ export const DETAIL_QUERIES = {
   /** Half of the disk is free, or 16 times the default reserve. */
   fullButFreeDisks:
     'shardglass_disk_is_full == 1 and (shardglass_disk_free_bytes > shardglass_disk_size_bytes / 2 or shardglass_disk_free_bytes > 4294967296)',
+  diskFreeBytes: 'shardglass_disk_free_bytes',
+  diskFreeBytesLater: FREE_BYTES_LATER,
+  diskSizeBytes: 'shardglass_disk_size_bytes',
+  replicaBytes: 'shardglass_store_bytes + shardglass_wal_bytes + shardglass_retained_log_bytes',
+  archiveBytes: 'shardglass_archive_bytes',
   tightDisks: 'shardglass_disk_is_tight == 1',
   starting: 'cluster:shardglass_starting:max',
   /** Nodes that have just started, where none knows a configuration. Needs no shardmaster. */

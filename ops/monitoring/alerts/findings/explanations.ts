@@ -173,24 +173,6 @@ export function controllerBlocked({ series: { labels, value } }: Evidence): Expl
   return { text: `Repair is blocked in ${plural(value, 'case')}.` }
 }
 
-export function diskFull(evidence: Evidence): Explanation {
-  const { group, gid, replicas } = evidence
-  const ids = evidence.ofGroup('fullDisks').map(({ labels }) => Number(labels.replica))
-  const full = replicas.filter(({ replica }) => ids.includes(replica))
-  if (full.length === 0)
-    return { text: `${evidence.process}: its disk was full in the last 5 minutes.` }
-  const isRefusing = gid !== 0 && 2 * full.length >= replicas.length
-  const effect = isRefusing ? ', so writes that add data are refused' : ''
-  const hasFreeSpace = evidence.ofGroup('fullButFreeDisks').length >= full.length
-  const action =
-    'Much of it is free: lower SHARDGLASS_DISK_RESERVE (MiB without a unit), or raise a quota.'
-  return {
-    text: `${group}: the disk is full on ${namesOf(full)}${effect}.`,
-    ...(hasFreeSpace && { action }),
-    impact: isRefusing ? 'failing' : 'none',
-  }
-}
-
 /** Clients feel a stalling replica if it leads, or if the quorum needs it. */
 export function stalledReplica(evidence: Evidence): Explanation {
   const isLeader =
@@ -225,7 +207,7 @@ function moveAwaitsSpace({ details, targets }: Observation): Explanation | null 
     if (direction !== 'in' || tight.length === 0) continue
     return {
       text: `The move of shards to group ${group} waits for disk space on ${namesOf(tight)}.`,
-      action: `Add space or delete keys there, or run shardctl cancel --to ${group}.`,
+      action: `Free or add space there, or run shardctl cancel --to ${group}.`,
     }
   }
   return null

@@ -2,7 +2,9 @@
 
 import type { RequestOp } from '../../../../server/http/traffic.ts'
 import type { Alert } from '../alert.ts'
-import { diskFull, stalledReplica } from '../findings/explanations.ts'
+import { diskFilling, diskFull, SPACE_ADVICE } from '../findings/disks.ts'
+import { FREE_BYTES_LATER } from '../findings/evidence.ts'
+import { stalledReplica } from '../findings/explanations.ts'
 import { archiveOnMachine, saturatedHost } from '../findings/hosts.ts'
 import { NODE_FIGURES } from '../node-figures.ts'
 import { REPLICA_LABELS, type RecordedName, UNLESS_LEFT } from '../recording-rules.ts'
@@ -246,7 +248,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     summary: `${WHO}: its disk is full`,
     description:
       'At most the reserve is left. Unless a majority of its group has space, writes that add data get 507; reads and deletes continue.',
-    action: 'Free or add space, delete keys, or move shards away.',
+    action: SPACE_ADVICE,
     isMerged: true,
     explain: diskFull,
     panel: ['storage', 'Disk full'],
@@ -272,7 +274,7 @@ export const DISK_ALERTS: readonly Alert[] = [
       'or',
       '(',
       '  shardglass_disk_free_bytes / shardglass_disk_size_bytes < 0.4',
-      '  and predict_linear(shardglass_disk_free_bytes[1h], 4 * 3600) < 0',
+      `  and ${FREE_BYTES_LATER} < 0`,
       ')',
     ].join('\n'),
     forSeconds: 300,
@@ -281,7 +283,8 @@ export const DISK_ALERTS: readonly Alert[] = [
     summary: `${WHO} has {{ $value | humanizePercentage }} of its disk free`,
     description:
       'Less than 10 % is free, or less than 40 % is free and the disk will fill within four hours at the rate of the last hour.',
-    action: 'Add space, or move shards away.',
+    action: SPACE_ADVICE,
+    explain: diskFilling,
     isLowerWorse: true,
     panel: ['storage', 'Free disk space'],
   },

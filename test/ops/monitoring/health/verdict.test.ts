@@ -86,6 +86,17 @@ function move(it) {
 const FAILING_PROBE = { 'probe_failing_seconds{probed_group="2"}': 15 }
 const HOT = { hot_key_shard: 4, hot_key_operations_per_second: 900, hot_key_load_ratio: 0.9 }
 
+/** The gauges of a replica on a disk of 100 GiB. */
+function diskWith({ usedGib, ownGib }) {
+  return {
+    disk_size_bytes: 100 * 2 ** 30,
+    disk_free_bytes: (100 - usedGib) * 2 ** 30,
+    store_bytes: (ownGib - 0.5) * 2 ** 30,
+    wal_bytes: 2 ** 28,
+    retained_log_bytes: 2 ** 28,
+  }
+}
+
 const INCIDENTS = {
   'a killed leader': {
     make: it => {
@@ -115,6 +126,16 @@ const INCIDENTS = {
   'a full disk': {
     make: it => it.set('kv1', { disk_is_full: 1, disk_free_bytes: 1, disk_size_bytes: 100 }),
     line: /^Critical: Group 1: the disk is full on kv1a, kv1b, kv1c, so writes .* refused\. Free/,
+    symptoms: ['DiskFilling'],
+  },
+  "a disk that another program's file has filled": {
+    make: it => it.set('kv1a', { disk_is_full: 1, ...diskWith({ usedGib: 100, ownGib: 1 }) }),
+    line: /full on kv1a\. On \S+, replicas take 1.00 GiB of the disk and other files 99.0 GiB\. Find those files with du -x there, and remove them or add space\.$/m,
+    symptoms: ['DiskFilling'],
+  },
+  'a disk that keys have filled': {
+    make: it => it.set('kv1a', { disk_is_full: 1, ...diskWith({ usedGib: 100, ownGib: 98 }) }),
+    line: /replicas take 98.0 GiB of the disk and other files 2.00 GiB\. Free or add space, delete keys/,
     symptoms: ['DiskFilling'],
   },
   'a reserve above the size of the disk': {
@@ -253,6 +274,25 @@ for (const [what, { make, line, symptoms = [] }] of Object.entries(INCIDENTS)) {
     assert.match(verdictText(it.restart().at(-1)), line)
   })
 }
+
+test('a disk that fills up is told by when it will be full, and a steady one by its free space', () => {
+  const it = new Watched()
+  let verdict = null
+  // 12 GiB an hour for 11 minutes, which leaves 28 GiB.
+  for (let minute = 0; minute <= 11; minute++) {
+    it.set('kv1a', diskWith({ usedGib: 69.8 + minute / 5, ownGib: 1 }))
+    verdict = it.watch(60).at(-1)
+  }
+  assert.match(
+    verdict.headline,
+    /^Group 1: kv1a will have a full disk in about 2 h 20 min, at the recent rate; 28 % is free\. On \S+, replicas take 1.00 GiB of the disk and other files 71.0 GiB\. Find/,
+  )
+  it.set('kv1a', diskWith({ usedGib: 95, ownGib: 90 }))
+  assert.match(
+    it.restart().at(-1).headline,
+    /^Group 1: kv1a has 5 % of its disk free\..* delete keys/,
+  )
+})
 
 test('after a recovery nobody is advised to start the old directories', () => {
   const it = new Watched()
