@@ -43,15 +43,23 @@ export async function inBrowser(
 }
 
 /**
- * Each page loads and fits the window, on a light desktop and on a dark phone. It passes axe on both
- * in the full form, and otherwise on one, in turn.
+ * Each page loads, and fits the window and its panels, on a light desktop and on a dark phone. It
+ * passes axe on both in the full form, and otherwise on one, in turn.
  */
 export function checkPages(rig: DashboardRig, paths: readonly string[]): Promise<void> {
   return visit(rig, paths, process.env.SCREENSHOTS, async (page, label, turn) => {
     const overflow = await page.evaluate('document.documentElement.scrollWidth - innerWidth')
     assert.ok(Number(overflow) <= 0, `${label} is ${overflow} px too wide`)
+    assert.equal(await page.locator('.panel').evaluateAll(overflowing), [], `${label} overflows`)
     if (isFullSize || turn % 2 === 1) assert.equal(await axeFindings(page), [], label)
   })
+}
+
+/** The first words of each panel whose content runs over its edge. This runs in the browser. */
+function overflowing(panels: Element[]): string[] {
+  return panels
+    .filter(panel => panel.scrollWidth > panel.clientWidth + 1)
+    .map(panel => panel.textContent.slice(0, 60))
 }
 
 /** Saves the pictures of `checkPages` without its checks, which take most of the time. */
