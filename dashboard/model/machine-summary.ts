@@ -32,6 +32,8 @@ export type MachineSummary = {
 type Condition = Pick<MachineSummary, 'level' | 'state' | 'isHealthy'>
 
 const WAITING: Condition = { level: 'warn', state: 'waits with an empty volume' }
+/** Without the shardmasters, nothing tells whether its agent still runs. */
+const NO_RESPONSE: Condition = { level: 'bad', state: 'no replica responds' }
 
 export const naturally = new Intl.Collator('en', { numeric: true }).compare
 
@@ -44,13 +46,16 @@ export function machineSummaries(
   const present = reader.fleet.view?.machines.filter(({ state }) => state !== 'retired') ?? []
   const records = new Map(present.map(record => [record.name, record]))
   const { ownMachine } = reader
+  const isOutdated = reader.fleet.error !== null
   const { findings } = reader.health.verdict()
   return [...new Set([...records.keys(), ...hosted.keys()])].sort(naturally).map(name => {
     const record = records.get(name)
     const replicas = hosted.get(name) ?? []
+    const isReporting = record !== undefined && !isSilent(record)
     const condition =
       (reader.health.waiting.some(one => one.name === name) ? WAITING : null) ??
-      outageOf(replicas, name === ownMachine || (record !== undefined && !isSilent(record))) ??
+      (isOutdated && isReporting && isAllDown(replicas) ? NO_RESPONSE : null) ??
+      outageOf(replicas, name === ownMachine || isReporting) ??
       blameOf(replicas, findings) ??
       reportOf(reader, record, replicas)
     return { name, zone: record?.zone ?? null, ...condition, replicas }
@@ -80,6 +85,10 @@ function replicasByMachine(
     }
   }
   return hosted
+}
+
+function isAllDown(replicas: readonly HostedReplica[]): boolean {
+  return replicas.length > 0 && replicas.every(({ state }) => state === 'down')
 }
 
 function outageOf(replicas: readonly HostedReplica[], isRunning: boolean): Condition | null {

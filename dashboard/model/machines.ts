@@ -111,6 +111,7 @@ function repairText(machine: MachineView, fleet: FleetView, at: number): string 
   if (delayMs === null) return 'no group or service depends on it'
   if (fleet.standstill !== null || fleet.pausedBy !== null) return 'repair is on hold'
   if (strandedReplicas(machine, fleet, at) > 0) return 'repair needs another machine'
+  if (machine.state === 'decommissioning') return 'its replicas move to other machines'
   return delayMs === 0 ? 'repair is due' : `repair begins in ${periodText(delayMs)}`
 }
 

@@ -50,7 +50,10 @@ export function nextStepsOf(
   const sizeMax = Math.max(...groups.map(sizeOf))
   const usable = running.filter(({ state }) => state === 'active')
   return {
-    gidsWithoutQuorum: groups.filter(one => one.voting < one.majority).map(({ gid }) => gid),
+    // A learner that has just been promoted does not vote yet, but its group has a leader.
+    gidsWithoutQuorum: groups
+      .filter(({ leader, voting, majority }) => leader === null && voting < majority)
+      .map(({ gid }) => gid),
     lost: [...new Set(lost.map(({ name }) => name))],
     machinesMissing: lost.length === 0 ? 0 : Math.max(0, sizeMax - usable.length),
     serveCommand: serveCommand(running),

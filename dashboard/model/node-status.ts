@@ -21,6 +21,10 @@ export function isResponding(node: NodeView): boolean {
   return node.error === null && node.status !== null
 }
 
+export function hasHeardShardmaster(nodes: readonly NodeView[]): boolean {
+  return nodes.some(({ status }) => status?.gid === 0)
+}
+
 /** The cluster's name; null until a node has responded. */
 export function clusterOf(nodes: readonly NodeView[]): string | null {
   return nodes.find(({ status }) => status !== null)?.status?.cluster ?? null

@@ -65,6 +65,7 @@ const BY_SHARD = 'shardglass_shard_operations_total'
 const SYNC = 'shardglass_wal_sync_duration_seconds_bucket'
 const DISK = {
   log: 'shardglass_wal_bytes',
+  retained: 'shardglass_retained_log_bytes',
   store: 'shardglass_store_bytes',
   free: 'shardglass_disk_free_bytes',
   size: 'shardglass_disk_size_bytes',
@@ -160,7 +161,8 @@ function resourcesOf(values: ReadonlyMap<string, number>): Pick<Scrape, 'cpu' | 
 function diskOf(values: ReadonlyMap<string, number>): Disk | null {
   const [free, size] = [values.get(DISK.free), values.get(DISK.size)]
   if (free === undefined || size === undefined) return null
-  return { used: (values.get(DISK.log) ?? 0) + (values.get(DISK.store) ?? 0), free, size }
+  const parts = [DISK.log, DISK.retained, DISK.store].map(name => values.get(name) ?? 0)
+  return { used: parts.reduce((sum, part) => sum + part), free, size }
 }
 
 /** Adds `value` to the sum for a numeric label, which is a bucket's bound or a shard. */

@@ -38,6 +38,8 @@ type MachinesModel = {
   readonly headline: Headline
   /** Null in a cluster without agents, and while no shardmaster has responded. */
   readonly fleet: FleetView | null
+  /** The shardmasters no longer respond, and `fleet` is their last view. */
+  readonly isOutdated: boolean
   readonly cluster: string | null
   readonly summaries: readonly MachineSummary[]
   readonly nextSteps: NextSteps | null
@@ -56,6 +58,7 @@ async function modelOf({ reader, nowMs }: Services): Promise<MachinesModel> {
   const model = {
     at,
     fleet,
+    isOutdated: error !== null,
     cluster: clusterOf(view.nodes),
     summaries: machineSummaries(reader, groups),
     nextSteps: nextStepsOf(reader),
@@ -64,7 +67,7 @@ async function modelOf({ reader, nowMs }: Services): Promise<MachinesModel> {
     const shown =
       fleet === null
         ? ''
-        : ` Nothing is repaired meanwhile. Below is their view of ${ago(at, nowMs())}.`
+        : ` Nothing is repaired meanwhile. The machines and their replicas are listed as of ${ago(at, nowMs())}.`
     const text = `Cannot read the machines from the shardmasters (${error ?? 'no response yet'}).${shown}`
     return { ...model, headline: { level: 'warn', text } }
   }
@@ -88,16 +91,16 @@ export const machinesPage = page<MachinesModel>({
     </>
   ),
   parts: {
-    state: ({ headline, fleet, nextSteps }) => (
+    state: ({ headline, fleet, nextSteps, isOutdated }) => (
       <>
         <Notice level={headline.level}>
           <Advice text={headline.text} page="/machines" />
         </Notice>
-        {nextSteps !== null && <NextStepsPanel steps={nextSteps} />}
-        {fleet !== null && <Pending fleet={fleet} />}
+        <NextStepsPanel steps={nextSteps} />
+        {fleet !== null && !isOutdated && <Pending fleet={fleet} />}
       </>
     ),
-    machines: ({ fleet, at, summaries }) =>
+    machines: ({ fleet, at, summaries, isOutdated }) =>
       fleet === null ? (
         <Panel
           title="Hosts"
@@ -106,7 +109,7 @@ export const machinesPage = page<MachinesModel>({
           <MachineCards machines={summaries} />
         </Panel>
       ) : (
-        <Machines fleet={fleet} at={at} summaries={summaries} />
+        <Machines fleet={fleet} at={at} summaries={summaries} isOutdated={isOutdated} />
       ),
     history: ({ fleet, cluster }) => fleet && <History entries={fleet.history} cluster={cluster} />,
   },
@@ -193,14 +196,24 @@ function Machines({
   fleet,
   at,
   summaries,
-}: Pick<MachinesModel, 'at' | 'summaries'> & { readonly fleet: FleetView }) {
+  isOutdated,
+}: Pick<MachinesModel, 'at' | 'summaries' | 'isOutdated'> & { readonly fleet: FleetView }) {
   const present = fleet.machines.filter(({ state }) => state !== 'retired')
   const retired = fleet.machines.filter(({ state }) => state === 'retired')
+  const isDown = ({ name }: MachineView): boolean =>
+    summaries.some(one => one.name === name && one.level === 'bad')
   const troubled = present.filter(
-    one => one.state !== 'active' || troublesOf(one, fleet, at).length > 0,
+    one => one.state !== 'active' || troublesOf(one, fleet, at).length > 0 || isDown(one),
   )
   const table = (label: string, machines: readonly MachineView[]) => (
-    <MachineTable label={label} machines={machines} fleet={fleet} at={at} summaries={summaries} />
+    <MachineTable
+      label={label}
+      machines={machines}
+      fleet={fleet}
+      at={at}
+      summaries={summaries}
+      isOutdated={isOutdated}
+    />
   )
   return (
     <>
@@ -239,7 +252,11 @@ function History(props: {
 }) {
   const { entries, cluster } = props
   return (
-    <Panel title="History" note={<a href="/timeline?kind=machine">earlier</a>} class="stacked">
+    <Panel
+      title="History"
+      note={<a href="/timeline?from=7d&kind=machine">earlier</a>}
+      class="stacked"
+    >
       {entries.length === 0 ? (
         <Empty>Nothing has happened yet.</Empty>
       ) : (
@@ -266,15 +283,16 @@ function History(props: {
   )
 }
 
-type MachineModel = UsageHistory & {
-  readonly at: number
-  readonly name: string
-  readonly fleet: FleetView | null
-  /** Its summary; none if it is retired. */
-  readonly summaries: readonly MachineSummary[]
-  /** The machine's registry entries: several if it has lost its disk. */
-  readonly records: readonly MachineView[]
-}
+type MachineModel = UsageHistory &
+  Pick<MachinesModel, 'headline' | 'isOutdated'> & {
+    readonly at: number
+    readonly name: string
+    readonly fleet: FleetView | null
+    /** Its summary; none if it is retired. */
+    readonly summaries: readonly MachineSummary[]
+    /** The machine's registry entries: several if it has lost its disk. */
+    readonly records: readonly MachineView[]
+  }
 
 export const machinePage = page<MachineModel>({
   path: '/machines/{name}',
@@ -283,7 +301,7 @@ export const machinePage = page<MachineModel>({
   title: ({ name }) => `Machine ${name}`,
   range: () => RECORDED_RANGE,
   async load({ services, params: { name = '' }, query }) {
-    const { fleet, at, summaries: all } = await modelOf(services)
+    const { fleet, at, headline, isOutdated, summaries: all } = await modelOf(services)
     const summaries = all.filter(one => one.name === name)
     const records = fleet?.machines.filter(one => one.name === name) ?? []
     if (summaries.length + records.length === 0)
@@ -291,7 +309,7 @@ export const machinePage = page<MachineModel>({
     const range = rangeOf(query, services.nowMs())
     const { samples, stepMs } = await services.recorder.samples(range.from, range.to)
     const usage = samples.map(sample => usagePoint(sample.at, sample.machines?.[name]))
-    return { at, name, fleet, records, summaries, range, stepMs, usage }
+    return { at, name, fleet, headline, isOutdated, records, summaries, range, stepMs, usage }
   },
   json: ({ at, records, usage }) => ({ at, records, usage }),
   view: (model, { session }, part) => (
@@ -315,13 +333,14 @@ export const machinePage = page<MachineModel>({
   ),
   parts: {
     usage: model => <UsageCharts {...model} />,
-    machine: ({ records, fleet, at, summaries }) =>
+    machine: ({ records, fleet, at, summaries, headline, isOutdated }) =>
       fleet === null || records.length === 0 ? (
         <Panel title="State">
           <MachineCards machines={summaries} />
         </Panel>
       ) : (
         <div>
+          {isOutdated && <Notice level={headline.level}>{visible(headline.text)}</Notice>}
           {records.map(machine => (
             <Panel title={`Id ${machine.id}`} note={visible(detailsText(machine))}>
               <MachineTable
@@ -330,6 +349,7 @@ export const machinePage = page<MachineModel>({
                 fleet={fleet}
                 at={at}
                 summaries={summaries}
+                isOutdated={isOutdated}
               />
             </Panel>
           ))}
@@ -339,7 +359,8 @@ export const machinePage = page<MachineModel>({
 })
 
 function detailsText({ host, basePort, last }: MachineView): string {
-  const reported = last === null ? '' : `, version ${last.version}, disk ${bytes(last.totalBytes)}`
+  const reported =
+    last === null ? '' : `, version ${last.version}, disk ${bytes(last.totalBytes || null)}`
   return `${host}, base port ${basePort}${reported}`
 }
 

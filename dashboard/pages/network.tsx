@@ -72,7 +72,7 @@ function AllMachines(network: NetworkModel) {
           title="Faulty links"
           note={
             faulty.length > FAULTS_MAX
-              ? `the worst ${FAULTS_MAX} of ${faulty.length}`
+              ? `the worst ${FAULTS_MAX} of ${faulty.length}; open a ${unit} for all of its own`
               : 'as each end sees them'
           }
         >
@@ -83,7 +83,10 @@ function AllMachines(network: NetworkModel) {
         <Panel title="Round trips" note={shown.length < machines.length ? `ms; ${some}` : 'ms'}>
           <LinkMatrix network={network} machines={shown} />
         </Panel>
-        <Panel title="Clocks" note="against the median">
+        <Panel
+          title="Clocks"
+          note={`against the median${shown.length < machines.length ? `; ${some}` : ''}`}
+        >
           <ClockTable machines={clocks.slice(0, MATRIX_MAX)} unit={unit} />
         </Panel>
       </div>

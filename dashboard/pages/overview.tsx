@@ -14,6 +14,7 @@ import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { foremost, type IncidentEntry, incidentsOf } from '../model/incidents.ts'
 import { type MachineSummary, machineSummaries } from '../model/machine-summary.ts'
 import { movesOf } from '../model/moves.ts'
+import { hasHeardShardmaster } from '../model/node-status.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
 import { causeText, latestChanges, type Observation } from '../model/observations.ts'
 import { type Picture, pictureOf } from '../model/picture.ts'
@@ -169,7 +170,13 @@ export const overview = page<OverviewModel>({
           {config.num > 0 && <UndoLink num={config.num} />}
         </p>
       ),
-    backup: ({ lastBackup, at }) => <BackupPanel last={lastBackup} nowMs={at} />,
+    backup: ({ lastBackup, at }, { services: { reader } }) => (
+      <BackupPanel
+        last={lastBackup}
+        isUnknown={!hasHeardShardmaster(reader.view.nodes)}
+        nowMs={at}
+      />
+    ),
     events: ({ events, incidents }) => (
       <Panel title="Recent events" note={<a href="/timeline?from=24h">all of the last day</a>}>
         {incidents.length > 0 && <IncidentList incidents={incidents} />}

@@ -62,7 +62,7 @@ export const recoveryPage = page<RecoveryModel>({
     refusal: recovery.type === 'refused' ? recovery.detail : null,
     lost,
   }),
-  view: ({ gid, recovery, lost, doubt }, { session }) => (
+  view: ({ gid, recovery, lost, doubt }, { session, services }) => (
     <div class="recovery">
       <h1>{titleOf(gid)}</h1>
       <p class="dim">
@@ -111,6 +111,7 @@ export const recoveryPage = page<RecoveryModel>({
           />
         </Panel>
       )}
+      {recovery.type === 'refused' && <NextStepsPanel steps={nextStepsOf(services.reader)} />}
       <Back gid={gid} />
     </div>
   ),
@@ -280,7 +281,7 @@ function outcomeOf({ services }: PageContext, gid: Scope, result: ProcedureResul
           <Advice text={sentence(line)} />
         </Notice>
       ))}
-      {steps !== null && <NextStepsPanel steps={steps} />}
+      <NextStepsPanel steps={steps} />
       {services.reader.fleet.isManaged && (
         <p>
           <a href="/machines">Follow the repair under Machines</a>

@@ -13,6 +13,7 @@ import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Delivery, ListedToken } from '../../server/client/shardmaster/token-calls.ts'
 import type { Session } from '../auth/session.ts'
 import { usageOf } from '../model/client-reader.ts'
+import { hasHeardShardmaster } from '../model/node-status.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { creationText, revocationText } from '../recorder/token-changes.ts'
 import { type AuditLog, AuditLogPanel, auditLogOf } from '../views/audit-log.tsx'
@@ -26,6 +27,7 @@ import { TokenPanel, type TokensModel } from '../views/token-table.tsx'
 type SettingsModel = TokensModel & {
   readonly audit: AuditLog
   readonly lastBackup: LastBackup | null
+  readonly isBackupUnknown: boolean
 }
 
 const DAY_MS = 86_400_000
@@ -73,6 +75,7 @@ async function modelOf({ services, session, query }: PageContext): Promise<Setti
     tokensError: typeof tokens === 'string' ? tokens : null,
     audit: auditLogOf(services.audit, query),
     lastBackup: lastBackupOf(view.nodes),
+    isBackupUnknown: !hasHeardShardmaster(view.nodes),
   }
 }
 
@@ -106,7 +109,12 @@ function Settings({ model, session, created, problem, draft }: SettingsProps) {
         <CreateToken session={session} draft={draft} />
       </div>
       <div class="halves">
-        <BackupPanel last={model.lastBackup} nowMs={model.at} session={session} />
+        <BackupPanel
+          last={model.lastBackup}
+          isUnknown={model.isBackupUnknown}
+          nowMs={model.at}
+          session={session}
+        />
         <ReportPanel session={session} />
       </div>
       <AuditLogPanel log={model.audit} />

@@ -13,11 +13,19 @@ export const RETIRE_JOB_PATH = '/settings/retire-backup-job'
 /** With an admin's `session`, the panel also retires jobs and says how to restore. */
 export function BackupPanel(props: {
   readonly last: LastBackup | null
+  /** No shardmaster has responded, so there may be jobs that `last` lacks. */
+  readonly isUnknown?: boolean
   readonly nowMs: number
   readonly session?: Session
 }) {
   const { last, nowMs, session } = props
   const jobs = last?.jobs ?? []
+  if (last === null && props.isUnknown)
+    return (
+      <Panel title="Backups">
+        <Empty>Not known: no shardmaster has responded.</Empty>
+      </Panel>
+    )
   return (
     <Panel title="Backups" class="backup-jobs">
       {jobs.length === 0 && (

@@ -28,9 +28,11 @@ type Props = {
   readonly summaries: readonly MachineSummary[]
   readonly fleet: FleetView
   readonly at: number
+  /** The shardmasters no longer respond, so `fleet` does not tell how the machines are now. */
+  readonly isOutdated: boolean
 }
 
-export function MachineTable({ label, machines, summaries, fleet, at }: Props) {
+export function MachineTable({ label, machines, summaries, fleet, at, isOutdated }: Props) {
   const running = runningNames(summaries)
   const zones = [...new Set(machines.map(({ zone }) => zone))].sort(naturally)
   return (
@@ -50,14 +52,18 @@ export function MachineTable({ label, machines, summaries, fleet, at }: Props) {
               )}
               {own
                 .sort((one, other) => naturally(one.name, other.name))
-                .map(machine => (
-                  <Row
-                    machine={machine}
-                    fleet={fleet}
-                    at={at}
-                    isRunning={running.has(machine.name)}
-                  />
-                ))}
+                .map(machine =>
+                  isOutdated && machine.state !== 'retired' ? (
+                    <OutdatedRow machine={machine} summaries={summaries} />
+                  ) : (
+                    <Row
+                      machine={machine}
+                      fleet={fleet}
+                      at={at}
+                      isRunning={running.has(machine.name)}
+                    />
+                  ),
+                )}
             </>
           )
         })}
@@ -96,12 +102,35 @@ function Row({
         <Holdings machine={machine} />
       </td>
       <td data-label="Free space" class="num">
-        {bytes(last?.freeBytes)}
+        {bytes(last?.totalBytes ? last.freeBytes : null)}
       </td>
       <td data-label="Clock">
         {last === null ? '–' : clockText(last.clockOffsetMs - medianOffsetMs(fleet))}
       </td>
       <td data-label="Certificate">{certificateText(machine, at)}</td>
+    </tr>
+  )
+}
+
+/** Has the state that the machine's replicas show, and no figure of its old report. */
+function OutdatedRow(props: Pick<Props, 'summaries'> & { readonly machine: MachineView }) {
+  const { machine, summaries } = props
+  const summary = summaries.find(({ name }) => name === machine.name)
+  return (
+    <tr>
+      <th scope="row">
+        <a href={machineHref(machine.name)}>{visible(machine.name)}</a>
+      </th>
+      <td class={summary?.isHealthy ? 'state' : 'state flagged'}>
+        {visible(summary?.state ?? 'unknown')}
+      </td>
+      <td data-label="Last contact">unknown</td>
+      <td class="holds">
+        <Holdings machine={machine} />
+      </td>
+      <td colspan={3} class="dim">
+        unknown
+      </td>
     </tr>
   )
 }
@@ -137,7 +166,7 @@ function Holdings({ machine: { replicas, services, last } }: { readonly machine:
         ))}
       {gids.length + names.length === 0 ? '–' : names.join(' ')}
       {former > 0 && <small>{`${plural(former, 'former replica')} to delete`}</small>}
-      {exits > 0 && <small>{plural(exits, 'crash', 'crashes')}</small>}
+      {exits > 0 && <small>{plural(exits, 'unclean exit')}</small>}
     </>
   )
 }

@@ -8,7 +8,8 @@ import { plural } from './format.ts'
 import { type Html, visible } from './html.ts'
 import { Panel } from './layout.tsx'
 
-export function NextStepsPanel({ steps }: { readonly steps: NextSteps }): Html {
+export function NextStepsPanel({ steps }: { readonly steps: NextSteps | null }): Html {
+  if (steps === null) return null
   const { gidsWithoutQuorum, lost, machinesMissing, toDecommission } = steps
   const button = (label: string, href: string): Html => (
     <a class="button" href={href}>

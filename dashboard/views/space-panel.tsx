@@ -8,12 +8,15 @@ import { linkTo } from '../model/time-range.ts'
 import { bytes, plural } from './format.ts'
 import { visible } from './html.ts'
 import { Empty, Panel, Table } from './layout.tsx'
+import { Folded } from './long-list.tsx'
 
 export const DEFRAG_PATH = '/defragment'
 /** The panel's anchor on the Nodes page. */
 export const SPACE_ID = 'space'
 
 const STORES_SHOWN = 6
+/** The table is sent again whenever it changes. */
+const STORES_MAX = 200
 const FAILURES_SHOWN = 5
 
 /** `children` is the live `SpaceState`. The button stays outside it, since viewers share parts. */
@@ -59,11 +62,19 @@ export function SpaceState(props: {
         <Empty>
           {stores.length === 0
             ? 'No replica that responds keeps its data on disk.'
-            : 'No store has enough free pages to be worth a defragmentation.'}
+            : 'No replica that responds has enough free pages to be worth a defragmentation.'}
         </Empty>
       )}
       {listed.length > 0 && (
-        <StoreTable stores={listed} limit={STORES_SHOWN} heading="Defragmented" last={defragText} />
+        <StoreTable
+          stores={listed.slice(0, STORES_MAX)}
+          limit={STORES_SHOWN}
+          heading="Defragmented"
+          last={defragText}
+        />
+      )}
+      {listed.length > STORES_MAX && (
+        <Empty>{`For the other ${listed.length - STORES_MAX}, choose a group or a machine above.`}</Empty>
       )}
     </>
   )
@@ -77,21 +88,26 @@ export function StoreTable(props: {
   readonly last: (store: Store) => Child
 }) {
   const { stores, limit, heading, last } = props
+  const table = (some: readonly Store[]) => (
+    <Table
+      label={some[0] === stores[0] ? 'Stores' : 'Further stores'}
+      head={['Replica', ['On disk', 'num'], ['Would free', 'num'], heading]}
+    >
+      {some.map(store => (
+        <tr>
+          <th scope="row">
+            <a href={`/groups/${store.gid}`}>{visible(store.name)}</a>
+          </th>
+          <td class="num">{bytes(store.diskBytes)}</td>
+          <td class="num">{bytes(store.reclaimableBytes)}</td>
+          <td>{last(store)}</td>
+        </tr>
+      ))}
+    </Table>
+  )
   return (
     <div class="stores">
-      <Table label="Stores" head={['Replica', ['On disk', 'num'], ['Would free', 'num'], heading]}>
-        {stores.slice(0, limit).map(store => (
-          <tr>
-            <th scope="row">
-              <a href={`/groups/${store.gid}`}>{visible(store.name)}</a>
-            </th>
-            <td class="num">{bytes(store.diskBytes)}</td>
-            <td class="num">{bytes(store.reclaimableBytes)}</td>
-            <td>{last(store)}</td>
-          </tr>
-        ))}
-      </Table>
-      {stores.length > limit && <Empty>{`and ${stores.length - limit} more, with less`}</Empty>}
+      <Folded items={stores} shown={limit} view={table} />
     </div>
   )
 }
@@ -123,9 +139,15 @@ function Progress(run: DefragRun) {
           {!isStopped && <a href={DEFRAG_PATH}>An admin can stop it.</a>}
         </p>
       )}
-      {failures.slice(0, FAILURES_SHOWN).map(({ name, error }) => (
-        <p class="warn">{visible(sentence(`${name}: ${error}`))}</p>
-      ))}
+      <Folded
+        items={failures}
+        shown={FAILURES_SHOWN}
+        view={some =>
+          some.map(({ name, error }) => (
+            <p class="warn">{visible(sentence(`${name}: ${error}`))}</p>
+          ))
+        }
+      />
     </>
   )
 }

@@ -136,6 +136,39 @@ test('without shardmasters the last view stays, with its age', async () => {
   assert.match(await textOf('/machines'), /Cannot read the machines .* 20 s ago.* 4 machines/)
 })
 
+test('without shardmasters, a machine that dies is not shown with its last report', async () => {
+  const site = new SimulatedDeployment({ machines: 4, groups: 2 })
+  const { cluster } = site.rig
+  const login = await site.rig.login(TOKEN.admin)
+  const read = async (path: string) =>
+    (await (await site.rig.get(path, login)).text()).replace(/<[^>]+>/g, ' ').replace(/\s+/g, ' ')
+  try {
+    await site.run(2)
+    cluster.isMasterAway = true
+    cluster.fleet = structuredClone(cluster.fleet)
+    for (const name of ['m2', 'm3']) site.kill(name)
+    await site.run(2)
+    assert.match(await read('/overview/-/machines'), /m2 z2 no replica responds/)
+    for (const path of ['/machines', '/machines/m2']) {
+      const text = await read(path)
+      assert.match(text, /Cannot read the machines.* m2 no replica responds unknown/, path)
+      assert.doesNotMatch(text, /m2 active|in step|60 GiB/, path)
+    }
+  } finally {
+    await site.rig.stop()
+  }
+})
+
+test('backups are unknown, and not absent, until a shardmaster has responded', async () => {
+  assert.match(await textOf('/overview/-/backup'), /No job is recorded/)
+  for (const url of MASTERS) rig.cluster.statuses.delete(url)
+  rig.cluster.isMasterAway = true
+  await rig.restart()
+  session = await rig.login(TOKEN.admin)
+  await later()
+  assert.match(await textOf('/overview/-/backup'), /Not known: no shardmaster has responded/)
+})
+
 test('a cluster without agents gets an explanation and no buttons', async () => {
   show(fleetOf(0))
   await later()
@@ -379,6 +412,10 @@ test('after a recovery, the steps to full strength are buttons that follow the s
     assert.deepEqual(await buttonsFor(), ['Decommission m2', 'Decommission m3'])
     assert.deepEqual(await buttonsFor(reader), [])
     fleet.machines[1].state = 'decommissioning'
+    assert.deepEqual(await buttonsFor(), ['Decommission m3'])
+    assert.match(await (await site.rig.get('/machines/m2', admin)).text(), /replicas move to other/)
+    // A learner that was just promoted counts towards the majority before it knows so.
+    survivor.members = [...survivor.members, { ...survivor.members[0], replica: 3 }]
     assert.deepEqual(await buttonsFor(), ['Decommission m3'])
     for (const machine of fleet.machines.slice(1, 3)) machine.state = 'retired'
     assert.equal(await stepsFor(), '')

@@ -78,7 +78,7 @@ async function look(): Promise<void> {
 /** Sends the page's recovery form. */
 function submit(page: string, confirm: string, { cookie, csrf } = session) {
   const [, action, gid, terms] =
-    /action="(\/recovery\/\w+)".*?name="gid" value="(\d+)".*?name="terms" value="(\w+)"/s.exec(page)
+    /action="(\/recovery\/\w+)".*?name="gid" value="(\w+)".*?name="terms" value="(\w+)"/s.exec(page)
   return rig.post(action, { csrf, gid, terms, confirm, reason: 'fire' }, { cookie })
 }
 
@@ -113,6 +113,16 @@ test('a group without a majority is recovered from its survivor', async () => {
   assert.match(page, /Kept: shard 0.*Switch off first: 1\/1/s)
   assert.equal(calls, [])
   assert.match(await (await submit(page, 'recover group 1')).text(), 'available again')
+  assert.equal(calls, ['/v1/recover?formation=a&reason=fire'])
+})
+
+test('the whole cluster is recovered by one confirmation, whose preview marks the losses', async () => {
+  Object.assign(nodes[1].status, { role: 'follower', members: statusOf(1, 0, []).members })
+  plan = { ...PLAN, need: null }
+  const page = await html('/groups/all/recovery')
+  assert.match(page, /in this order: group 1.*<b class="bad">Later acknowledged writes are lost/s)
+  assert.is((await submit(page, 'recover group 1')).status, 400)
+  assert.match(await (await submit(page, 'recover cluster')).text(), 'The cluster is available')
   assert.equal(calls, ['/v1/recover?formation=a&reason=fire'])
 })
 

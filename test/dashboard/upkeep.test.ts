@@ -243,6 +243,15 @@ test('a defragmentation needs a current preview, which warns of a group without 
   assert.deepEqual(started, [])
 })
 
+test('the list of stores can be read to its end', async () => {
+  const { disk } = rig.cluster.statuses.get(urls[0])
+  for (const status of rig.cluster.statuses.values()) status.disk = disk
+  await rig.poll()
+  const html = await htmlOf('/nodes/-/space')
+  assert.match(html, /on 9 replicas.*<summary>and 3 more/s)
+  assert.equal(html.match(/<th scope="row">/g).length, 9)
+})
+
 test('the pages fit and pass axe, and work by keyboard without scripts', async () => {
   await checkPages(rig, ['/shards', '/nodes', '/defragment', '/settings', '/machines/m4'])
   await inBrowser(rig, async open => {

@@ -1,7 +1,7 @@
 // The preview of a whole cluster's recovery in words. What holds for every group is said once.
 
 import type { ClusterPreview } from './cluster-preview.ts'
-import { type Paragraph, plainText } from './procedure.ts'
+import { lossOf, type Paragraph } from './procedure.ts'
 import type { RecoveryPreview } from './recovery-preview.ts'
 import { effectLines, START_INSTEAD, shardLines, switchOffLines } from './recovery-text.ts'
 import { rebuildLines } from './shardmaster-recovery.ts'
@@ -32,8 +32,10 @@ export function clusterLines(preview: ClusterPreview): readonly Paragraph[] {
     : 'Each survivor exits in its turn, and must be started again.'
   const forced = [
     `If the disks of the unreachable replicas exist, ${START_INSTEAD}`,
-    'Each group continues from its survivor, with everything that it has accepted. Later ' +
-      `acknowledged writes are lost. ${restart}`,
+    lossOf('Later acknowledged writes are lost.', {
+      before: 'Each group continues from its survivor, with everything that it has accepted.',
+      after: restart,
+    }),
   ]
   const unfinished = [...new Set(groups.flatMap(one => one.unfinished))].sort((a, b) => a - b)
   return [
@@ -41,14 +43,18 @@ export function clusterLines(preview: ClusterPreview): readonly Paragraph[] {
     ...(all.length === 0 ? [] : forced),
     ...(masters === null
       ? []
-      : rebuildLines(masters, gids).map(line => `Shardmasters: ${plainText(line)}`)),
-    ...groups.flatMap(group =>
-      shardLines(group).map(line => `Group ${group.gid}: ${plainText(line)}`),
-    ),
+      : rebuildLines(masters, gids).map(line => headed('Shardmasters', line))),
+    ...groups.flatMap(group => shardLines(group).map(line => headed(`Group ${group.gid}`, line))),
     ...(groups[0] === undefined ? [] : effectLines({ ...groups[0], unfinished })),
     ...skipped.map(({ gid, detail }) => `Not recovered: group ${gid}, as ${detail}.`),
     ...switchOffLines(all),
   ]
+}
+
+function headed(head: string, line: Paragraph): Paragraph {
+  if (typeof line === 'string') return `${head}: ${line}`
+  if (line.type === 'loss') return { ...line, before: `${head}: ${line.before}` }
+  return { ...line, text: `${head}: ${line.text}` }
 }
 
 function survivorsIn({ masters, groups }: ClusterPreview): readonly RecoveryPreview[] {
