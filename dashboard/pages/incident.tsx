@@ -16,16 +16,14 @@ import {
   incidentsOf,
   QUIET_MS,
 } from '../model/incidents.ts'
-import { wholeParam } from '../model/params.ts'
 import { around, linkTo } from '../model/time-range.ts'
-import { Missing, page } from '../page.ts'
+import { Missing, type PageContext, page } from '../page.ts'
 import type { TimelineEvent } from '../recorder/event-log.ts'
 import { incidentWord } from '../views/change-list.tsx'
-import { EVENTS_PER_PAGE, EventTable } from '../views/event-table.tsx'
+import { PagedEvents } from '../views/event-table.tsx'
 import { whole } from '../views/format.ts'
 import { type Html, visible } from '../views/html.ts'
 import { Panel, Time } from '../views/layout.tsx'
-import { PageLinks, pageText } from '../views/page-links.tsx'
 import { plainEvent } from '../views/plain-words.ts'
 import { timed } from '../views/times.tsx'
 
@@ -38,11 +36,9 @@ type IncidentModel = IncidentEntry & {
   readonly counts: Readonly<Record<string, number>>
   /** The line whose events are listed; null for all. */
   readonly line: Line | null
-  /** One page, oldest first. */
+  /** Oldest first. */
   readonly events: readonly TimelineEvent[]
   readonly eventCount: number
-  /** The number of events on earlier pages. */
-  readonly skip: number
 }
 
 const LABELS: Readonly<Record<Line, string>> = {
@@ -72,7 +68,6 @@ export const incidentPage = page<IncidentModel>({
     const events = eventsOf(found, evidence, all).filter(
       one => line === null || evidence[line].includes(one),
     )
-    const skip = wholeParam(query.get('skip'), 0, events.length) ?? 0
     return {
       ...entryOf(found),
       now,
@@ -80,18 +75,17 @@ export const incidentPage = page<IncidentModel>({
       story: storyOf(found, evidence, now),
       counts: Object.fromEntries(LINES.map(one => [one, evidence[one].length])),
       line,
-      events: events.slice(skip, skip + EVENTS_PER_PAGE),
+      events,
       eventCount: events.length,
-      skip,
     }
   },
-  view: model => (
+  view: (model, { query }) => (
     <>
       <h1>
         {incidentWord(model)} of <Time ms={model.at} />
       </h1>
       <StoryPanel {...model} />
-      <Events {...model} />
+      <Events {...model} query={query} />
     </>
   ),
 })
@@ -133,25 +127,19 @@ function StoryPanel({ at, endedAt, level, text, href, story, counts, now }: Inci
   )
 }
 
-function Events({ href, line, events, eventCount, skip, now }: IncidentModel) {
-  const paging = { skip, size: EVENTS_PER_PAGE, count: eventCount }
+function Events({ href, line, events, now, query }: IncidentModel & Pick<PageContext, 'query'>) {
   return (
     <div id="events">
       <Panel
         title={line === null ? 'Events and log lines' : `Events: ${LABELS[line]}`}
-        note={`${pageText(paging)}, oldest first`}
+        note={`${whole(events.length)}, oldest first`}
       >
         {line !== null && (
           <p>
             <a href={`${href}#events`}>All events of this incident</a>
           </p>
         )}
-        <EventTable events={events} now={now} />
-        <PageLinks
-          {...paging}
-          labels={['Earlier events', 'Later events']}
-          hrefOf={to => `${linkTo(href, { line, skip: to })}#events`}
-        />
+        <PagedEvents events={events} now={now} address={{ path: href, query }} />
       </Panel>
     </div>
   )

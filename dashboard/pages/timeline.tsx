@@ -17,10 +17,11 @@ import { type PageContext, page } from '../page.ts'
 import { concerns, EVENT_KINDS, type EventKind, type TimelineEvent } from '../recorder/event-log.ts'
 import { gidsIn } from '../recorder/sample.ts'
 import { IncidentList } from '../views/change-list.tsx'
-import { EventTable, KIND_NAMES } from '../views/event-table.tsx'
+import { KIND_NAMES, PagedEvents } from '../views/event-table.tsx'
 import { seconds, time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel } from '../views/layout.tsx'
+import { type Address, Paged } from '../views/paged.tsx'
 import { KeptRange, RangeWords } from '../views/range-control.tsx'
 import { Ignored } from '../views/search-fields.tsx'
 import { TimelineFigure } from '../views/timeline-figure.tsx'
@@ -38,8 +39,6 @@ type TimelineModel = {
   /** Newest first. */
   readonly incidents: readonly IncidentEntry[]
   readonly hasAgents: boolean
-  /** The number of events on earlier pages. */
-  readonly skip: number
   readonly points: readonly TrafficPoint[]
   readonly stepMs: number
   /** Null unless the query asks for the metrics by group. */
@@ -47,7 +46,6 @@ type TimelineModel = {
   readonly shards: number
 }
 
-const EVENTS_PER_PAGE = 200
 /** From this step on, a point merges several samples. */
 const MEANS_MS_MIN = 10_000
 const INCIDENTS_SHOWN = 10
@@ -85,7 +83,6 @@ export const timeline = page<TimelineModel>({
         .filter(({ troubles }) => troubles.some(event => concerns(event, gid)))
         .map(entryOf),
       hasAgents: reader.fleet.isManaged,
-      skip: wholeParam(query.get('skip'), 0, Number.MAX_SAFE_INTEGER) ?? 0,
       points: samples.map(sample => trafficOf(sample, gid)),
       stepMs,
       byGroup: query.get('view') === 'groups' ? groupSeriesOf(samples, gid) : null,
@@ -127,10 +124,10 @@ export const timeline = page<TimelineModel>({
         </Panel>
       )
     },
-    events: model => (
+    events: (model, { query }) => (
       <>
-        <Incidents {...model} />
-        <Events {...model} />
+        <Incidents {...model} address={{ path: '/timeline', query }} />
+        <Events {...model} address={{ path: '/timeline', query }} />
       </>
     ),
   },
@@ -215,39 +212,37 @@ function RequestSearch({ query }: Pick<PageContext, 'query'>) {
   )
 }
 
-function Incidents({ incidents, filter }: TimelineModel) {
+type ListProps = TimelineModel & { readonly address: Address }
+
+function Incidents({ incidents, filter, address }: ListProps) {
   if (incidents.length === 0 || filter.kind !== null) return null
-  const shown = incidents.slice(0, INCIDENTS_SHOWN)
   return (
-    <Panel title="Incidents" note={`${shown.length} of ${whole(incidents.length)}, newest first`}>
-      <IncidentList incidents={shown} />
+    <Panel title="Incidents" note={`${whole(incidents.length)}, newest first`}>
+      <Paged
+        rows={incidents}
+        size={INCIDENTS_SHOWN}
+        address={address}
+        name="incidents"
+        view={rows => <IncidentList incidents={rows} />}
+      />
     </Panel>
   )
 }
 
-function Events(model: TimelineModel) {
-  const { events, skip, range, now } = model
-  const end = skip + EVENTS_PER_PAGE
-  const shown = events.slice(skip, end)
+function Events(model: ListProps) {
+  const { events, range, now, address } = model
   return (
     <Panel title="Events" note={`${whole(events.length)}, newest first`}>
       {model.filter.kind === 'log' && !model.hasAgents && (
         <p>Agents collect log lines. Without them, read the standard output of each process.</p>
       )}
-      {shown.length === 0 ? (
+      {events.length === 0 ? (
         <Empty>
           No {model.filter.kind === null ? '' : 'such '}events were recorded{' '}
           <RangeWords range={range} />.
         </Empty>
       ) : (
-        <EventTable events={shown} now={now} />
-      )}
-      {end >= events.length ? null : (
-        <p>
-          <a href={linkTo('/timeline', { ...keptOf(model), ...range.fields, skip: end })}>
-            Older events
-          </a>
-        </p>
+        <PagedEvents events={events} now={now} address={address} />
       )}
     </Panel>
   )

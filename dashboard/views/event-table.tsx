@@ -6,9 +6,10 @@ import { eventText } from './event-text.tsx'
 import { seconds, time, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Table, Time } from './layout.tsx'
+import { type Address, Paged } from './paged.tsx'
 import { timed } from './times.tsx'
 
-export const EVENTS_PER_PAGE = 200
+const EVENTS_PER_PAGE = 200
 export const KIND_NAMES: Readonly<Record<EventKind, string>> = {
   finding: 'Finding',
   outage: 'Outage',
@@ -26,10 +27,21 @@ export const KIND_NAMES: Readonly<Record<EventKind, string>> = {
   log: 'Log line',
 }
 
-export function EventTable(props: {
-  readonly events: readonly TimelineEvent[]
-  readonly now: number
-}) {
+type TableProps = { readonly events: readonly TimelineEvent[]; readonly now: number }
+
+export function PagedEvents({ events, now, address }: TableProps & { readonly address: Address }) {
+  return (
+    <Paged
+      rows={events}
+      size={EVENTS_PER_PAGE}
+      address={address}
+      name="events"
+      view={rows => <EventTable events={rows} now={now} />}
+    />
+  )
+}
+
+export function EventTable(props: TableProps) {
   return (
     <div class="stacked">
       <Table label="Events" head={['Start', 'Duration', 'Kind', 'What happened']}>

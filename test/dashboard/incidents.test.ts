@@ -380,9 +380,10 @@ test("an incident's changes and events, and the timeline's lists, can be read to
   }
   const incident = `/incidents/${outages[0].at}`
   const changes = linkOf(await get(rig, incident), String.raw`all \d+ events`)
-  assert.is(await readAll(changes, 'Later events', /<p>Token t\d+/g), 450)
-  assert.is(await readAll(incident, 'Later events', /<p>(?:Token t\d+|Reads)/g), 451)
-  assert.is(await readAll('/timeline?from=24h', 'Older events', /<p>Token t\d+/g), 450)
+  assert.is(await readAll(changes, 'Next events', /<p>Token t\d+/g), 450)
+  assert.is(await readAll(incident, 'Next events', /<p>(?:Token t\d+|Reads)/g), 451)
+  assert.is(await readAll('/timeline?from=24h', 'Next events', /<p>Token t\d+/g), 450)
+  assert.is(await readAll('/timeline?from=24h', 'Next incidents', /\/incidents\/\d+/g), 12)
 })
 
 test('the advice to switch a retired machine off ends with its readmission, for good', async () => {

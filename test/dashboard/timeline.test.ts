@@ -241,7 +241,7 @@ test('with 10,000 shards and a week of events the pages stay below a megabyte', 
     assert.ok(page.includes('7 days') && page.length < 1e6, `${path}: ${page.length} bytes`)
     assert.not.match(page, '<b>new')
   }
-  assert.match(await get('/timeline?from=7d'), /skip=200">Older events/)
+  assert.match(await get('/timeline?from=7d'), /skip-events=200">Next events/)
 })
 
 test('filters that are not understood are named', async () => {
