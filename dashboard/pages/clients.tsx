@@ -9,9 +9,8 @@ import {
   refusalText,
 } from '../../ops/cluster-state/client-text.ts'
 import type { Client, ClientList, ClientQuery, LockList } from '../../ops/cluster-state/clients.ts'
-import { CLIENT_ORDERS, failuresOf } from '../../ops/cluster-state/clients.ts'
+import { CLIENT_LIMIT_MAX, CLIENT_ORDERS, failuresOf } from '../../ops/cluster-state/clients.ts'
 import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
-import { CLIENT_LIMIT_MAX } from '../../server/http/clients/client-report.ts'
 import { hasRole } from '../auth/gate.ts'
 import { findingsOn } from '../model/client-findings.ts'
 import { clientsOf, locksOf } from '../model/client-reader.ts'

@@ -8,10 +8,16 @@ import {
   clientFiguresOf,
 } from './client-sample.ts'
 import { KEYSPACE_ROWS_MAX } from './keyspace-sample.ts'
-import type { Sample } from './sample.ts'
 
 export const CLIENT_PARTS = ['clients', 'keyspaces'] as const
 export type ClientPart = (typeof CLIENT_PARTS)[number]
+
+/** The fields of a sample (sample.ts) that are read here. */
+type Sample = {
+  readonly since: number
+  readonly at: number
+  readonly recordedMs?: Readonly<Record<string, number>> | undefined
+} & { readonly [Part in ClientPart]?: Readonly<Record<string, readonly number[]>> | undefined }
 
 const ROWS_MAX = { clients: CLIENTS_READ, keyspaces: KEYSPACE_ROWS_MAX } as const
 

@@ -28,6 +28,7 @@ import {
 import { type Coverage, readReports } from './node-reports.ts'
 
 export {
+  CLIENT_LIMIT_MAX,
   CLIENT_ORDERS,
   CLIENT_WINDOW_SECONDS,
   type ClientOrder,
