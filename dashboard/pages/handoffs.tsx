@@ -167,6 +167,9 @@ function Handoff({
         </Panel>
       )}
       {found !== null && <ArchiveNote result={found} />}
+      {found?.problem && (
+        <p>Without the archive, the phases and the size of a finished handoff are unknown.</p>
+      )}
       {spans.length > 0 ? <Waterfall spans={spans} address={address} /> : null}
       {spans.length === 0 && found?.problem === null ? (
         <Notice level="note">

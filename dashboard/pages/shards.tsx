@@ -203,7 +203,7 @@ function ShardDetails({ gid, isPinned, isServed, state, size, top }: ShardModel)
         <dd>
           {top.nodes === 0
             ? 'unknown'
-            : `${figureText(reads)} reads and ${figureText(writes)} writes per second`}
+            : `${figureText(reads)} reads and ${figureText(writes)} writes per second${top.missing.length > 0 ? ' on the nodes that respond' : ''}`}
         </dd>
       </dl>
     </Panel>

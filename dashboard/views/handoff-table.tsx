@@ -46,7 +46,7 @@ export function HandoffTable({
     <Panel title="Finished handoffs" note="a shard opens its phases" class="config-history">
       <ArchiveNote result={found} />
       {found.value !== null && lines.length === 0 ? (
-        <NoneFound text="The archive has none that match" range={range} answer={found.value} />
+        <NoneFound text="No matches" range={range} answer={found.value} />
       ) : null}
       {lines.length === 0 ? null : (
         <Table

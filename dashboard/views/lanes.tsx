@@ -65,6 +65,8 @@ export function Lanes({ replay, selected, figure }: Props) {
 function Background({ replay, selected, figure }: Props) {
   const { acceptors, steps, total } = replay
   const now = steps[selected]?.at ?? 0
+  const wasAsked =
+    replay.isThin || steps.some(({ kind }) => kind === 'prepare' || kind === 'proposed')
   const silent = acceptors.filter(id => steps.every(({ acceptor }) => acceptor !== id))
   return (
     <>
@@ -87,7 +89,7 @@ function Background({ replay, selected, figure }: Props) {
       ))}
       {silent.map(id => (
         <text class="remark" x="6" y={yOf(replay, id) - 7}>
-          no response within this span
+          {wasAsked ? 'no response within this span' : 'not asked within this span'}
         </text>
       ))}
       {figure.phases.map(phase => (

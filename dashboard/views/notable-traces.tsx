@@ -90,15 +90,18 @@ function List<Row>(props: {
         <NoneFound text={none} range={range} answer={found.value} />
       )}
       <ul class="events notable">
-        {found.value.rows.map(lineOf).map(({ at, href, text, detail, isFailed }) => (
-          <li>
-            <Time ms={at} text={time(at).slice(5)} />{' '}
-            <a href={href} class={isFailed ? 'bad' : undefined}>
-              {visible(cut(text, TEXT_SHOWN))}
-            </a>{' '}
-            <span class="dim">{detail}</span>
-          </li>
-        ))}
+        {found.value.rows
+          .map(lineOf)
+          .sort((one, other) => other.at - one.at)
+          .map(({ at, href, text, detail, isFailed }) => (
+            <li>
+              <Time ms={at} text={time(at).slice(5)} />{' '}
+              <a href={href} class={isFailed ? 'bad' : undefined}>
+                {visible(cut(text, TEXT_SHOWN))}
+              </a>{' '}
+              <span class="dim">{detail}</span>
+            </li>
+          ))}
       </ul>
     </Panel>
   )
@@ -108,7 +111,8 @@ function electionLine(span: SpanLine): Line {
   const { node, gid, outcome } = span
   const group = theGroup(gid ?? 0)
   return {
-    at: span.startMicros / 1000,
+    // All attempts of a candidate start when it lost contact with the leader.
+    at: (span.startMicros + span.durationMicros) / 1000,
     href: electionLink(span),
     text:
       outcome === 'won'

@@ -106,7 +106,7 @@ export function RangeWords({ range: { from, to, fields } }: { readonly range: Ti
         from {at(from)} to {at(to)}
       </>
     )
-  if (from === 0) return <>at any time</>
+  if (from === 0) return <>in the whole archive</>
   // An age that reaches beyond the page's greatest range is not the range.
   const isWhole = isAge(fields.from) && timeOf(fields.from, 1000 * to) === 1000 * from
   return isWhole ? <>in the last {fields.from}</> : <>since {at(from)}</>

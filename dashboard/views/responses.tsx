@@ -71,7 +71,18 @@ export class Responses {
       return htmlResponse(status, await this.rendered(<Refused text={text} />))
     if (isInPlace(request.req.raw))
       return this.inPlace(status, <Notice level="warn">{text}</Notice>)
-    const body = [<Refused text={text} />, form && <div class="refused">{form}</div>]
+    const body =
+      form === null ? (
+        <Refused text={text} />
+      ) : (
+        <div class="refused">
+          <h1>{titleOf(status)}</h1>
+          <p class="bad" role="alert">
+            {text}
+          </p>
+          {form}
+        </div>
+      )
     return this.html(status, { title: titleOf(status), session, section }, body)
   }
 

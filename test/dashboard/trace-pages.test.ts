@@ -144,7 +144,8 @@ test('an election is replayed whether it was won or lost, and names stay text', 
   assert.doesNotMatch(won, /\u202e/)
   const lost = await shows('timeout', [...asked, event('lost', 82)])
   assert.match(lost, /Lost.*no majority responded in time/)
-  assert.doesNotMatch(lost, /quorum reached/)
+  assert.doesNotMatch(lost, /quorum reached|not asked/)
+  assert.doesNotMatch(await shows('timeout', [event('lost', 82)]), /no response within/)
 })
 
 test('a lost election replays as lost, though its candidate later won with the same ballot', async () => {
