@@ -1,6 +1,6 @@
 // The audit's results: violations with their evidence, what was checked, and what was not seen.
 
-import type { AuditReport, Violation } from '../../ops/archive/audit/report.ts'
+import type { AuditReport, LogCoverage, Violation } from '../../ops/archive/audit/report.ts'
 import { isOpen } from '../../ops/archive/audit/violations.ts'
 import {
   checkCells,
@@ -12,16 +12,17 @@ import {
 import type { Session } from '../auth/session.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { wholeParam } from '../model/params.ts'
-import { type Action, type Outcome, page } from '../page.ts'
-import { ArchiveNote } from '../views/archive-note.tsx'
+import { type Action, type Outcome, type PageContext, page } from '../page.ts'
 import { ago, plural, time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
-import { Csrf, Empty, GroupTag, Notice, Panel, Table } from '../views/layout.tsx'
+import { Csrf, GroupTag, Notice, Panel, Table } from '../views/layout.tsx'
 import { Offer } from '../views/offer.tsx'
+import { Paged } from '../views/paged.tsx'
 import { timed } from '../views/times.tsx'
 
 const LEVELS = { clean: 'ok', violated: 'bad', unknown: 'warn' } as const
 const LOGS_SHOWN = 200
+const NO_AUDIT = 'The archive has no audit, so nothing is checked.'
 
 export const auditPage = page<ArchiveResult<AuditReport>>({
   path: '/audit',
@@ -44,14 +45,14 @@ export const auditPage = page<ArchiveResult<AuditReport>>({
   parts: {
     violations: result =>
       result.value === null ? (
-        <ArchiveNote result={result} />
+        <Notice level="warn">{visible(result.problem ?? NO_AUDIT)}</Notice>
       ) : (
         <OpenViolations report={result.value} />
       ),
-    coverage: ({ value }) => (
+    coverage: ({ value }, { query }) => (
       <>
         {value === null ? null : <Checks report={value} />}
-        {value === null ? null : <Logs report={value} />}
+        {value === null ? null : <Logs report={value} query={query} />}
         {value?.violations.map(one => (isOpen(one) ? null : <ViolationPanel violation={one} />))}
       </>
     ),
@@ -142,28 +143,30 @@ function Checks({ report }: { readonly report: AuditReport }) {
   )
 }
 
-function Logs({ report: { logs, at } }: { readonly report: AuditReport }) {
+function Logs({ report, query }: { readonly report: AuditReport } & Pick<PageContext, 'query'>) {
+  const { logs, at } = report
   if (logs.length === 0) return null
   const head = ['Group', 'Slots', 'Checked', 'Not seen', 'Last report', 'States compared'] as const
+  const table = (rows: readonly LogCoverage[]) => (
+    <Table label="Coverage by log" head={head}>
+      {rows.map(log => (
+        <tr>
+          <th scope="row">
+            {log.gid === 0 ? <a href="/groups/0">shardmasters</a> : <GroupTag gid={log.gid} />}
+          </th>
+          <td>{slotsText(log)}</td>
+          <td>{whole(log.checked)}</td>
+          <td>{unseenText(log)}</td>
+          <td>{log.reportedAt === null ? 'never' : ago(log.reportedAt, at)}</td>
+          <td>{log.comparedAt === null ? 'never' : ago(log.comparedAt, at)}</td>
+        </tr>
+      ))}
+    </Table>
+  )
+  const address = { path: '/audit', query }
   return (
     <Panel title="Coverage by log" note="a recovery or a reset gives a group another log">
-      <Table label="Coverage by log" head={head}>
-        {logs.slice(0, LOGS_SHOWN).map(log => (
-          <tr>
-            <th scope="row">
-              {log.gid === 0 ? <a href="/groups/0">shardmasters</a> : <GroupTag gid={log.gid} />}
-            </th>
-            <td>{slotsText(log)}</td>
-            <td>{whole(log.checked)}</td>
-            <td>{unseenText(log)}</td>
-            <td>{log.reportedAt === null ? 'never' : ago(log.reportedAt, at)}</td>
-            <td>{log.comparedAt === null ? 'never' : ago(log.comparedAt, at)}</td>
-          </tr>
-        ))}
-      </Table>
-      {logs.length > LOGS_SHOWN ? (
-        <Empty>{`shardctl audit lists all ${logs.length}.`}</Empty>
-      ) : null}
+      <Paged name="logs" rows={logs} size={LOGS_SHOWN} address={address} view={table} />
     </Panel>
   )
 }

@@ -29,6 +29,7 @@ import { ago, bytes, short } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Panel } from '../views/layout.tsx'
 import { Locks } from '../views/lock-panel.tsx'
+import { Offer } from '../views/offer.tsx'
 import { KeptRange } from '../views/range-control.tsx'
 import { Ignored } from '../views/search-fields.tsx'
 import { timed } from '../views/times.tsx'
@@ -57,20 +58,22 @@ export const clientsPage = page<ClientsModel>({
   title: titleOf,
   range: () => RECORDED_RANGE,
   load,
-  view: (model, { session, query }, part) => (
+  view: (model, { query }, part) => (
     <>
       <div class="title-row">
         <h1>{titleOf(model)}</h1>
         {!model.history && <a href={TENANT_PAGE}>By keyspace →</a>}
-        {model.history && hasRole(session, 'reader') && (
-          <a
-            href={linkTo('/requests', {
-              token: model.query.name ?? null,
-              ...model.history.range.fields,
-            })}
-          >
-            Its slow and failed requests →
-          </a>
+        {model.history && (
+          <Offer>
+            <a
+              href={linkTo('/requests', {
+                token: model.query.name ?? null,
+                ...model.history.range.fields,
+              })}
+            >
+              Its slow and failed requests →
+            </a>
+          </Offer>
         )}
       </div>
       <Ignored fields={(model.history ?? model.totals)?.range.ignored ?? []} />
@@ -80,7 +83,9 @@ export const clientsPage = page<ClientsModel>({
       <div id="locks">{part('locks')}</div>
       <p class="dim">
         {timed(memoryText(model, model.at), model.at)}{' '}
-        {hasRole(session, 'admin') && <a href="/settings">Manage tokens</a>}
+        <Offer>
+          <a href="/settings">Manage tokens</a>
+        </Offer>
       </p>
     </>
   ),

@@ -7,7 +7,6 @@ import { type CallResult, callJson } from '../../server/client/connection/call-n
 import type { FleetView } from '../../server/client/shardmaster/fleet.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { hasRole } from '../auth/gate.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { addressesText } from '../model/change-form.ts'
 import { electionLink } from '../model/election.ts'
@@ -28,6 +27,7 @@ import { KEYS_COLUMN } from '../views/group-table.tsx'
 import { visible } from '../views/html.ts'
 import { InstanceTable } from '../views/instance-table.tsx'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { Offer } from '../views/offer.tsx'
 import { Paged } from '../views/paged.tsx'
 import { plainTimelineText } from '../views/plain-words.ts'
 import { type Disks, disksOf, ReplicaTable } from '../views/replica-table.tsx'
@@ -84,7 +84,7 @@ export const groupPage = page<GroupModel>({
       {part('tail')}
       {part('events')}
       <div class="halves">
-        {hasRole(context.session, 'admin') && (
+        <Offer>
           <div>
             {model.group.replicas.length > 1 ? <StepDown model={model} context={context} /> : null}
             {model.group.places.length > 0 && (
@@ -95,7 +95,7 @@ export const groupPage = page<GroupModel>({
               <a href={`/groups/${model.group.gid}/recovery`}>Preview a recovery</a>.
             </p>
           </div>
-        )}
+        </Offer>
         {part('shards')}
       </div>
     </>
@@ -110,7 +110,11 @@ export const groupPage = page<GroupModel>({
     tail: ({ group, instances }, { services: { reader } }) => (
       <Panel
         title="Recent instances"
-        note={<a href={`/traces?name=paxos.instance&gid=${group.gid}`}>search all</a>}
+        note={
+          <Offer>
+            <a href={`/traces?name=paxos.instance&gid=${group.gid}`}>search all</a>
+          </Offer>
+        }
       >
         {instances.length === 0 ? (
           <Empty>No node reported recent instances.</Empty>

@@ -5,7 +5,6 @@ import { lockedOut } from '../../ops/cluster-state/model/readmission.ts'
 import { periodText } from '../../server/base/duration.ts'
 import type { FleetView, HistoryEntry, MachineView } from '../../server/client/shardmaster/fleet.ts'
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
-import { hasRole } from '../auth/gate.ts'
 import { groupsOf } from '../model/groups.ts'
 import {
   type MachineSummary,
@@ -29,6 +28,7 @@ import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { healthyText, MachineCards, MachineGrid } from '../views/machine-cards.tsx'
 import { MachineTable } from '../views/machine-table.tsx'
 import { NextStepsPanel } from '../views/next-steps.tsx'
+import { Offer } from '../views/offer.tsx'
 import { Ignored } from '../views/search-fields.tsx'
 import { UsageCharts, type UsageHistory } from '../views/usage-charts.tsx'
 
@@ -81,12 +81,16 @@ export const machinesPage = page<MachinesModel>({
   section: 'machines',
   title: () => 'Machines',
   load: ({ services }) => modelOf(services),
-  view: ({ fleet }, { session }, part) => (
+  view: ({ fleet }, _context, part) => (
     <>
       <h1>Machines</h1>
       {part('state')}
       {part('machines')}
-      {fleet !== null && hasRole(session, 'admin') && <Controls fleet={fleet} />}
+      {fleet !== null && (
+        <Offer>
+          <Controls fleet={fleet} />
+        </Offer>
+      )}
       {part('history')}
     </>
   ),
@@ -312,7 +316,7 @@ export const machinePage = page<MachineModel>({
     return { at, name, fleet, headline, isOutdated, records, summaries, range, stepMs, usage }
   },
   json: ({ at, records, usage }) => ({ at, records, usage }),
-  view: (model, { session }, part) => (
+  view: (model, _context, part) => (
     <>
       <div class="title-row">
         <h1>{visible(`Machine ${model.name}`)}</h1>
@@ -325,10 +329,12 @@ export const machinePage = page<MachineModel>({
       <Ignored fields={model.range.ignored} />
       {part('machine')}
       {part('usage')}
-      {hasRole(session, 'admin') && model.fleet !== null && (
-        <Readmit names={lockedOut(model.fleet).filter(name => name === model.name)} />
-      )}
-      {hasRole(session, 'admin') && <MachineControls {...model} />}
+      <Offer>
+        {model.fleet !== null && (
+          <Readmit names={lockedOut(model.fleet).filter(name => name === model.name)} />
+        )}
+        <MachineControls {...model} />
+      </Offer>
     </>
   ),
   parts: {

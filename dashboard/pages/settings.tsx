@@ -16,7 +16,7 @@ import { usageOf } from '../model/client-reader.ts'
 import { hasHeardShardmaster } from '../model/node-status.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { creationText, revocationText } from '../recorder/token-changes.ts'
-import { type AuditLog, AuditLogPanel, auditLogOf } from '../views/audit-log.tsx'
+import { type AuditLog, AuditLogPanel, auditLogOf, ENTRIES_SHOWN } from '../views/audit-log.tsx'
 import { BackupPanel } from '../views/backup-panel.tsx'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { visible } from '../views/html.ts'
@@ -47,8 +47,8 @@ export const settings = page<SettingsModel>({
   section: 'settings',
   title: () => 'Settings',
   load: modelOf,
-  json: ({ audit, ...rest }) => ({ ...rest, audit: audit.items, auditAfter: audit.next }),
-  view: (model, { session }) => <Settings model={model} session={session} />,
+  json: model => ({ ...model, audit: model.audit.entries.slice(0, ENTRIES_SHOWN) }),
+  view: (model, context) => <Settings model={model} context={context} />,
 })
 
 async function modelOf({ services, session, query }: PageContext): Promise<SettingsModel> {
@@ -69,7 +69,6 @@ async function modelOf({ services, session, query }: PageContext): Promise<Setti
     tokens: found.filter(({ state }) => state === 'valid'),
     expiredTokens: found.filter(({ state }) => state === 'expired'),
     search,
-    after: query.get('after'),
     hasUsage: usage.since !== null,
     usageNote: memoryText(usage, at),
     tokensError: typeof tokens === 'string' ? tokens : null,
@@ -91,21 +90,22 @@ function latestByName(tokens: readonly ListedToken[]): readonly ListedToken[] {
 type CreatedToken = Delivery & { readonly name: string; readonly token: string }
 type SettingsProps = {
   readonly model: SettingsModel
-  readonly session: Session
+  readonly context: PageContext
   readonly created?: CreatedToken
   readonly problem?: string
   /** The rejected form for a new token, to be corrected. */
   readonly draft?: URLSearchParams | undefined
 }
 
-function Settings({ model, session, created, problem, draft }: SettingsProps) {
+function Settings({ model, context, created, problem, draft }: SettingsProps) {
+  const { session, query } = context
   return (
     <>
       <h1>Settings</h1>
       {problem === undefined ? null : <Notice level="bad">{visible(problem)}</Notice>}
       {created === undefined ? null : <NewToken {...created} />}
       <div class="halves token-panels">
-        <TokenPanel model={model} session={session} />
+        <TokenPanel model={model} session={session} query={query} />
         <CreateToken session={session} draft={draft} />
       </div>
       <div class="halves">
@@ -117,7 +117,7 @@ function Settings({ model, session, created, problem, draft }: SettingsProps) {
         />
         <ReportPanel session={session} />
       </div>
-      <AuditLogPanel log={model.audit} />
+      <AuditLogPanel log={model.audit} query={query} />
     </>
   )
 }
@@ -132,7 +132,10 @@ function NewToken({ name, token, unconfirmed }: CreatedToken) {
   )
 }
 
-function CreateToken({ session, draft }: Pick<SettingsProps, 'session' | 'draft'>) {
+function CreateToken({
+  session,
+  draft,
+}: Pick<SettingsProps, 'draft'> & { readonly session: Session }) {
   const typed = (name: string): string => draft?.get(name) ?? ''
   return (
     <Panel title="Create a token">
@@ -271,6 +274,6 @@ async function settingsOutcome(
   status: number,
   more: Pick<SettingsProps, 'created' | 'problem' | 'draft'>,
 ): Promise<Outcome> {
-  const body = <Settings model={await modelOf(context)} session={context.session} {...more} />
+  const body = <Settings model={await modelOf(context)} context={context} {...more} />
   return { type: 'show', status, section: 'settings', title: 'Settings', body }
 }

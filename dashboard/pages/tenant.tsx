@@ -36,6 +36,7 @@ import { ClientFindings } from '../views/client-findings.tsx'
 import { ClientTotalsPanel } from '../views/client-totals.tsx'
 import { visible } from '../views/html.ts'
 import { Notice, Panel } from '../views/layout.tsx'
+import { Offer } from '../views/offer.tsx'
 import {
   CREDENTIALS_PATH,
   CreateForm,
@@ -228,13 +229,16 @@ function Tenants(props: { readonly model: Model; readonly context: PageContext }
   const { model, problem, draft, login } = props
   const { name, missing, tenants, totals, tenant } = model
   const { session, services, query } = props.context
-  const isAdmin = hasRole(session, 'admin')
   const form = { name, session, draft }
   return (
     <>
       <div class="title-row">
         <h1>{titleOf(model)}</h1>
-        {tenant && isAdmin && <a href={keyspaceUrl(name)}>Its keys →</a>}
+        {tenant && (
+          <Offer>
+            <a href={keyspaceUrl(name)}>Its keys →</a>
+          </Offer>
+        )}
       </div>
       {problem !== undefined && <Notice level="bad">{visible(problem)}</Notice>}
       {login !== undefined && (
@@ -260,7 +264,9 @@ function Tenants(props: { readonly model: Model; readonly context: PageContext }
               subject="Keyspace"
             />
           )}
-          {isAdmin && <CreateForm {...form} />}
+          <Offer>
+            <CreateForm {...form} />
+          </Offer>
         </>
       ) : (
         <>

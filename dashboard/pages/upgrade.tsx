@@ -3,7 +3,6 @@
 
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { isFinished, type UpgradeState } from '../../server/client/shardmaster/upgrade-state.ts'
-import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import type { NodeView } from '../model/node-status.ts'
 import { supportedVersionOf } from '../model/upgrade.ts'
@@ -12,6 +11,7 @@ import { refusedOn } from '../views/failure.tsx'
 import { plural } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, GroupTag, Notice, Panel, Table } from '../views/layout.tsx'
+import { Offer } from '../views/offer.tsx'
 
 type Progress = { readonly state: UpgradeState | null; readonly problem: string | null }
 type UpgradeModel = Progress & { readonly nodes: readonly NodeView[] }
@@ -32,8 +32,10 @@ export const upgradePage = page<UpgradeModel>({
     <>
       <h1>Upgrade</h1>
       {part('state')}
-      {state !== null && state.rules < state.newest && hasRole(session, 'admin') ? (
-        <Finish state={state} nodes={nodes} session={session} draft={draft} />
+      {state !== null && state.rules < state.newest ? (
+        <Offer>
+          <Finish state={state} nodes={nodes} session={session} draft={draft} />
+        </Offer>
       ) : null}
     </>
   ),

@@ -1,38 +1,41 @@
 // The audit log on the Settings page: who changed what, searchable and in pages.
 
 import type { Audit, AuditEntry } from '../auth/audit.ts'
-import { type ListPart, partAfter } from '../model/paging.ts'
-import { linkTo } from '../model/time-range.ts'
 import { time } from './format.ts'
 import { visible } from './html.ts'
 import { Empty, Panel, Table, Time } from './layout.tsx'
-import { Pager } from './long-list.tsx'
+import { Paged } from './paged.tsx'
 
-export type AuditLog = ListPart<AuditEntry> & {
+export type AuditLog = {
+  /** Those that contain every word of the search, in any case; newest first. */
+  readonly entries: readonly AuditEntry[]
   readonly search: string
   /** The log's file, if it has older entries than those that can be shown. */
   readonly olderIn: string | null
 }
 
-const ENTRIES_SHOWN = 100
+export const ENTRIES_SHOWN = 100
 const ANCHOR = 'audit-log'
 
-/** One page of the entries that contain every word of the search, in any case. */
 export function auditLogOf(audit: Audit, query: URLSearchParams): AuditLog {
   const search = query.get('audit')?.trim() ?? ''
   const words = search.toLowerCase().split(/\s+/)
-  const found = audit.newest(Number.POSITIVE_INFINITY).filter(entry => {
+  const entries = audit.newest(Number.POSITIVE_INFINITY).filter(entry => {
     const text = `${entry.who} ${entry.what} ${resultText(entry)}`.toLowerCase()
     return words.every(word => text.includes(word))
   })
-  const part = partAfter(found, query.get('auditAfter'), ENTRIES_SHOWN, ({ id }) => id)
-  return { ...part, search, olderIn: audit.hasOlderLines ? audit.path : null }
+  return { entries, search, olderIn: audit.hasOlderLines ? audit.path : null }
 }
 
-export function AuditLogPanel({ log }: { readonly log: AuditLog }) {
-  const { items, total, next, search, olderIn } = log
-  const urlOf = (auditAfter: string | null): string =>
-    `${linkTo('/settings', { audit: search, auditAfter })}#${ANCHOR}`
+export function AuditLogPanel({
+  log,
+  query,
+}: {
+  readonly log: AuditLog
+  readonly query: URLSearchParams
+}) {
+  const { entries, search, olderIn } = log
+  const address = { path: '/settings', query, anchor: ANCHOR }
   return (
     <div id={ANCHOR}>
       <Panel
@@ -46,12 +49,18 @@ export function AuditLogPanel({ log }: { readonly log: AuditLog }) {
           </label>
           <button type="submit">Search the log</button>
         </form>
-        {total === 0 && (
+        {entries.length === 0 ? (
           <Empty>{search === '' ? 'Nothing yet.' : 'No entry has all these words.'}</Empty>
+        ) : (
+          <Paged
+            name="entries"
+            rows={entries}
+            size={ENTRIES_SHOWN}
+            address={address}
+            view={rows => <Entries entries={rows} />}
+          />
         )}
-        {items.length > 0 && <Entries entries={items} />}
-        <Pager label="the audit log" part={log} urlOf={urlOf} />
-        {next === null && olderIn !== null && (
+        {olderIn !== null && (
           <p class="dim">
             Older entries are neither shown nor searched. They are in{' '}
             <code>{visible(olderIn)}</code> on this dashboard's machine.

@@ -3,6 +3,7 @@
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { ConfigDiff } from '../model/config-diff.ts'
 import { Offer } from '../views/offer.tsx'
+import { Folded } from './folded.tsx'
 import { ranges, whole } from './format.ts'
 import { type Html, visible } from './html.ts'
 import { Empty, GroupTag, Table } from './layout.tsx'
@@ -93,18 +94,7 @@ function listed(diff: ConfigDiff, side: 'from' | 'to', gid: number): Html {
 
 /** Shards as ranges of numbers. The rest of a long list unfolds. */
 export function ShardNumbers({ shards }: { readonly shards: readonly number[] }) {
-  const rest = shards.slice(SHARDS_LISTED_MAX)
-  return (
-    <>
-      {ranges(shards.slice(0, SHARDS_LISTED_MAX))}
-      {rest.length > 0 && (
-        <details>
-          <summary>{`and ${whole(rest.length)} more`}</summary>
-          {ranges(rest)}
-        </details>
-      )}
-    </>
-  )
+  return <Folded items={shards} shown={SHARDS_LISTED_MAX} view={ranges} />
 }
 
 /** Steps through the configurations with a slider or buttons. */

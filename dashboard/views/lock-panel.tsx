@@ -7,10 +7,10 @@ import { LOCKS_LISTED_MAX } from '../../server/telemetry/clients/lock-report.ts'
 import type { KeyLock } from '../model/client-reader.ts'
 import { keyUrl } from '../model/key-form.ts'
 import { ClientLink, type Listing, Pages } from './client-table.tsx'
+import { Folded } from './folded.tsx'
 import { plural, whole } from './format.ts'
 import { cut, visible } from './html.ts'
 import { Empty, Notice, Panel, Table } from './layout.tsx'
-import { Folded } from './long-list.tsx'
 
 const LABELS_SHOWN = 10
 

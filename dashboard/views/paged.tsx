@@ -5,7 +5,12 @@ import { whole } from './format.ts'
 import type { Html } from './html.ts'
 
 /** The page that shows a list. */
-export type Address = { readonly path: string; readonly query: URLSearchParams }
+export type Address = {
+  readonly path: string
+  readonly query: URLSearchParams
+  /** The id of the list, if it is far down the page. */
+  readonly anchor?: string
+}
 
 type PagedProps<Row> = {
   readonly rows: readonly Row[]
@@ -24,7 +29,7 @@ export function Paged<Row>({ rows, size, address, name, view }: PagedProps<Row>)
   const hrefOf = (start: number): string => {
     const query = new URLSearchParams(address.query)
     query.set(parameter, String(start))
-    return `${address.path}?${query}`
+    return `${address.path}?${query}${address.anchor ? `#${address.anchor}` : ''}`
   }
   return (
     <>

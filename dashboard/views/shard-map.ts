@@ -65,14 +65,22 @@ export function outageList(cells: readonly Cell[]): string {
     if (!byCause.has(outage)) byCause.set(outage, [])
     byCause.get(outage)?.push(shard)
   }
-  const lines = [...byCause].slice(0, CAUSES_SHOWN).map(([cause, shards]) => {
-    const listed =
-      ranges(shards.slice(0, SHARDS_SHOWN)) + (shards.length > SHARDS_SHOWN ? ', …' : '')
-    return `✕ ${plural(shards.length, 'shard is', 'shards are')} unavailable: ${cause} (${listed}).`
-  })
-  if (byCause.size > CAUSES_SHOWN)
-    lines.push(`And ${plural(byCause.size - CAUSES_SHOWN, 'more cause')}.`)
-  return lines.map(line => `<p class="bad">${escapeText(line)}</p>`).join('')
+  const causes = [...byCause]
+  const brief = causes
+    .slice(0, CAUSES_SHOWN)
+    .map(([cause, shards]) => outageLine(cause, shards, SHARDS_SHOWN))
+  const isCut =
+    causes.length > CAUSES_SHOWN || causes.some(([, { length }]) => length > SHARDS_SHOWN)
+  if (!isCut) return brief.join('')
+  const all = causes.map(([cause, shards]) => outageLine(cause, shards, shards.length))
+  const summary = `All unavailable shards, of ${plural(causes.length, 'cause')}`
+  return `${brief.join('')}<details><summary>${summary}</summary>${all.join('')}</details>`
+}
+
+function outageLine(cause: string, shards: readonly number[], shown: number): string {
+  const listed = ranges(shards.slice(0, shown)) + (shards.length > shown ? ', …' : '')
+  const count = plural(shards.length, 'shard is', 'shards are')
+  return `<p class="bad">${escapeText(`✕ ${count} unavailable: ${cause} (${listed}).`)}</p>`
 }
 
 function titleOf({ shard, gid, phase, from, keys, bytes: size, outage }: Cell): string {

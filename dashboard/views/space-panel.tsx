@@ -5,10 +5,10 @@ import { type DefragRun, resultText } from '../model/defragmenter.ts'
 import { sentence } from '../model/machines.ts'
 import { isWorthCopying, reclaimableOf, type Store, type StoreFilter } from '../model/stores.ts'
 import { linkTo } from '../model/time-range.ts'
+import { Folded } from './folded.tsx'
 import { bytes, plural } from './format.ts'
 import { visible } from './html.ts'
 import { Empty, Panel, Table } from './layout.tsx'
-import { Folded } from './long-list.tsx'
 
 export const DEFRAG_PATH = '/defragment'
 /** The panel's anchor on the Nodes page. */

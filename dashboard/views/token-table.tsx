@@ -2,13 +2,11 @@
 
 import type { ListedToken } from '../../server/client/shardmaster/token-calls.ts'
 import type { Session } from '../auth/session.ts'
-import { partAfter } from '../model/paging.ts'
-import { linkTo } from '../model/time-range.ts'
 import { ClientLink, LastUsed } from './client-table.tsx'
 import { time } from './format.ts'
 import { visible } from './html.ts'
 import { Csrf, Empty, Notice, Panel, Table, Time } from './layout.tsx'
-import { Pager } from './long-list.tsx'
+import { Paged } from './paged.tsx'
 import { timed } from './times.tsx'
 
 type UsedToken = ListedToken & { readonly lastUsedAt: number | null }
@@ -20,8 +18,6 @@ export type TokensModel = {
   /** Likewise the expired ones, unless a later token has taken the name. */
   readonly expiredTokens: readonly UsedToken[]
   readonly search: string
-  /** The name after which the page of the list starts. */
-  readonly after: string | null
   /** Whether any node has reported the uses of tokens. */
   readonly hasUsage: boolean
   /** Which uses of a token the nodes may have missed. */
@@ -31,6 +27,7 @@ export type TokensModel = {
 }
 
 type Props = { readonly model: TokensModel; readonly session: Session }
+type PanelProps = Props & { readonly query: URLSearchParams }
 
 const TOKENS_SHOWN = 50
 
@@ -44,12 +41,12 @@ const KEYS_OF_ROLE: Readonly<Record<ListedToken['role'], string>> = {
   keyspace: 'all',
 }
 
-export function TokenPanel({ model, session }: Props) {
+export function TokenPanel({ model, session, query }: PanelProps) {
   const { tokensError } = model
   return (
     <Panel title="Tokens" class="tokens" note="changes apply to the whole cluster">
       {tokensError === null ? (
-        <Tokens model={model} session={session} />
+        <Tokens model={model} session={session} query={query} />
       ) : (
         <Notice level="bad">{visible(`The tokens cannot be listed: ${tokensError}`)}</Notice>
       )}
@@ -57,29 +54,27 @@ export function TokenPanel({ model, session }: Props) {
   )
 }
 
-function Tokens({ model, session }: Props) {
-  const { search, after, usageNote } = model
+function Tokens({ model, session, query }: PanelProps) {
+  const { search, usageNote } = model
   const all = [...model.tokens, ...model.expiredTokens].sort((one, other) =>
     one.name < other.name ? -1 : 1,
   )
-  const part = partAfter(all, after, TOKENS_SHOWN, ({ name }) => name)
+  const table = (rows: readonly UsedToken[]) => (
+    <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', 'Last used', '']}>
+      {rows.map(token => (
+        <TokenRow token={token} model={model} session={session} />
+      ))}
+    </Table>
+  )
+  const address = { path: '/settings', query }
   return (
     <>
       {(search !== '' || all.length > TOKENS_SHOWN) && <TokenSearch search={search} />}
       {all.length === 0 ? (
         <Empty>No token has this in its name.</Empty>
       ) : (
-        <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', 'Last used', '']}>
-          {part.items.map(token => (
-            <TokenRow token={token} model={model} session={session} />
-          ))}
-        </Table>
+        <Paged name="tokens" rows={all} size={TOKENS_SHOWN} address={address} view={table} />
       )}
-      <Pager
-        label="tokens"
-        part={part}
-        urlOf={name => linkTo('/settings', { search, after: name })}
-      />
       <p class="dim">{timed(usageNote)}</p>
     </>
   )

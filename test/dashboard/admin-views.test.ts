@@ -3,7 +3,7 @@ import * as assert from 'uvu/assert'
 import { BackupPanel } from '../../dashboard/views/backup-panel.tsx'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 
-const test = suite('backup panel and token form')
+const test = suite('backup panel, token form and Audit page')
 
 test('the backup panel says when the next backup is due', () => {
   const shown = alertAfterMs => {
@@ -27,6 +27,37 @@ test('the backup panel says when the next backup is due', () => {
   assert.match(both, /reach back <b>31 s<.* The newest is 30 s old/)
   assert.not.match(both, 'Retire')
   assert.match(both, /Restore points from .*00:00:00<.* to .*00:00:01 UTC/)
+})
+
+test('the Audit page lists every log, and says if the archive has no audit', async () => {
+  const rig = new DashboardRig()
+  try {
+    const login = await rig.login(TOKEN.admin)
+    const get = async (path: string) => (await rig.get(path, login)).text()
+    const coverage = {
+      firstSlot: 1,
+      lastSlot: 9,
+      checked: 9,
+      missing: 0,
+      unverifiable: 0,
+      gaps: [],
+    }
+    const logs = Array.from({ length: 201 }, (_, gid) => ({
+      ...coverage,
+      gid,
+      reportedAt: null,
+      comparedAt: null,
+    }))
+    const value = { since: 1, at: 2, checks: [], violations: [], omitted: 0, logs, problem: null }
+    const archive = { audit: async () => ({ type: 'found', value }), close: () => undefined }
+    Object.assign(rig.dashboard.services.clients.of(TOKEN.admin), { archive })
+    const [, next = '/audit'] = /href="([^"]+)">Next logs/.exec(await get('/audit')) ?? []
+    assert.match(await get(next), />g200</)
+    archive.audit = async () => ({ type: 'absent' })
+    assert.match(await get('/audit'), 'The archive has no audit')
+  } finally {
+    await rig.stop()
+  }
 })
 
 test('a rejected token form keeps what was typed', async () => {

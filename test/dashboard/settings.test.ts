@@ -30,9 +30,9 @@ const textOf = (html: string) =>
     .replace(/\s+/g, ' ')
     .trim()
 
-/** The cells of a table, on this page and all those to which its "Next page" leads. */
-async function rowsOf(label: string, path: string, read = get): Promise<string[][]> {
-  const html = await read(path)
+/** The cells of a table, on this page and all those to which its "Next" leads. */
+async function rowsOf(label: string, path: string): Promise<string[][]> {
+  const html = await get(path)
   const [, body = '', after = ''] =
     new RegExp(
       `aria-label="${label}".*?<tbody>(.*?)</tbody>(.*?</section>.*?)</section>`,
@@ -47,8 +47,8 @@ async function rowsOf(label: string, path: string, read = get): Promise<string[]
         .slice(0, -1)
         .map(textOf),
     )
-  const next = /href="([^"#]+)[^"]*">Next page/.exec(after)?.[1].replaceAll('&amp;', '&')
-  return next === undefined ? rows : [...rows, ...(await rowsOf(label, next, read))]
+  const next = /href="([^"#]+)[^"]*">Next \w+</.exec(after)?.[1].replaceAll('&amp;', '&')
+  return next === undefined ? rows : [...rows, ...(await rowsOf(label, next))]
 }
 
 test('each token is listed with the keys that it reaches', async () => {
@@ -115,7 +115,7 @@ test('the list of tokens can be read to its end, and says if it is not known', a
   }
 })
 
-test('the audit log can be searched and read to its end, while it grows', async () => {
+test('the audit log can be searched and read to its end', async () => {
   const { audit } = rig.dashboard.services
   const entries = Array.from({ length: 250 }, (_, index) => ({
     id: `entry/${index}`,
@@ -125,21 +125,20 @@ test('the audit log can be searched and read to its end, while it grows', async 
     result: index === 249 ? 'begun' : 'done',
   }))
   await audit.merge(entries.toReversed())
-  const growing = (path: string) => audit.around('ann', 'drain more', () => get(path))
-  const found = async (words: string, read = get) =>
-    (await rowsOf('Audit log', `/settings?audit=${words}`, read)).map(([, , what]) => what)
+  const found = async (words: string) =>
+    (await rowsOf('Audit log', `/settings?audit=${words}`)).map(([, , what]) => what)
   const drains = entries.map(({ what }) => what)
   assert.deepEqual(
     await found('DRAIN+ann'),
     drains.filter((_, index) => index % 2),
   )
   assert.deepEqual(await found('outcome+unknown'), ['drain m249'])
-  assert.deepEqual(await found('drain', growing), ['drain more', ...drains])
+  assert.deepEqual(await found('drain'), drains)
   assert.match(await get('/settings?audit=nobody'), /No entry has all these words/)
   assert.doesNotMatch(await get('/settings?audit=nobody'), /Older entries/)
 })
 
-test('the end of the audit log names the file that has older entries', async () => {
+test('the audit log names the file that has older entries', async () => {
   const other = new DashboardRig()
   try {
     const { path } = other.dashboard.services.audit

@@ -117,4 +117,13 @@ test('every kind of change is named, in a configuration and in a comparison', as
   }
 })
 
+test('a long list of unavailable shards unfolds to its end', async () => {
+  const cluster = simulated(280, 7)
+  for (let gid = 1; gid <= 7; gid++) kill(cluster, gid)
+  const [, all = ''] =
+    /<details>(.*?)<\/details>/.exec(await pageOf(cluster, '/shards/-/map')) ?? []
+  const listed = [...all.matchAll(/\(([\d, ]+)\)/g)].flatMap(([, shards]) => shards.split(', '))
+  assert.equal(new Set(listed).size, 280)
+})
+
 test.run()

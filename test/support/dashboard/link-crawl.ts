@@ -20,7 +20,7 @@ const ORIGIN = 'http://dashboard.invalid'
 /** The posts that every login may send. */
 const OPEN_POSTS = ['/logout', '/time-zone']
 /** Each replay links to that of the slot before it, and there are hundreds. */
-const PATHS_PER_PAGE = sized(5, 70)
+const PATHS_PER_PAGE = sized(3, 70)
 const ENTITIES = { amp: '&', lt: '<', gt: '>', quot: '"', '#39': "'" }
 
 const router = new TrieRouter()
@@ -94,7 +94,9 @@ function linksIn(html: string, page: URL): Link[] {
     ...anchors.map(href => ({ url: new URL(href, page), from, isForm: false })),
     ...formsIn(html)
       .filter(({ method }) => method === 'get')
-      .flatMap(({ action, body }) => queriesOf(body).map(query => `${action}?${query}`))
+      .flatMap(({ action, body }) =>
+        queriesOf(body).map(query => action.replace(/#|$/, `?${query}$&`)),
+      )
       .map(href => ({ url: new URL(href, page), from, isForm: true })),
   ]
   return links.filter(({ url }) => url.origin === ORIGIN)

@@ -84,6 +84,8 @@ export const CI: readonly string[] = [
   'test/dashboard/healthy-week.test.ts',
   'test/dashboard/key-folders.test.ts',
   'test/dashboard/keyspaces.test.ts',
+  'test/dashboard/links.test.ts',
+  'test/dashboard/settings.test.ts',
   'test/dashboard/tenants.test.ts',
   'test/dashboard/what-changed.test.ts',
   'test/dashboard/network.test.ts',
