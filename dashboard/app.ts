@@ -9,13 +9,13 @@ import { actionRoutes } from './routes/actions.tsx'
 import type { DashboardOptions, Env, Site } from './routes/context.ts'
 import { knownMethod, loggedIn, ownHost, ownOrigin } from './routes/guards.ts'
 import { ownHeaders, securityHeaders } from './routes/headers.ts'
-import { Links, usableLinks } from './routes/links.ts'
 import { loginRoutes, logoutRoutes } from './routes/login.tsx'
 import { metricsRoutes, statusRoutes } from './routes/monitoring.ts'
 import { pageRoutes } from './routes/pages.ts'
 import { localTimes } from './routes/preferences.ts'
 import { Submissions } from './routes/submissions.ts'
 import { timeZoneRoutes } from './routes/time-zone.tsx'
+import { linksOf, usableLinks } from './routes/usable-links.ts'
 import { Responses } from './views/responses.tsx'
 
 const FAULT =
@@ -29,7 +29,7 @@ export class Dashboard {
     const { assets, onFault, services, sessions } = options
     const { base } = options.cookie
     const { reader } = services
-    const links = new Links(options)
+    const links = linksOf(options)
     const responses = new Responses({ assets, reader, links, base })
     this.streams = new LiveStreams({ reader, sessions, links, onFault, base })
     const submissions = new Submissions(services.nowMs)

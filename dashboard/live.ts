@@ -1,11 +1,11 @@
 // Serves one stream of server-sent events per open page. After each poll of the cluster, every part
 // (live HTML fragment) that changed is sent whole. Viewers of the same page share one rendering.
 
+import type { Links } from './auth/links.ts'
 import type { Sessions } from './auth/session.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import type { TimeZone } from './model/time-zone.ts'
 import { type AnyPage, loadPage, Missing, type PageContext } from './page.ts'
-import type { Links } from './routes/links.ts'
 import { rendered, withBasePath } from './views/html.ts'
 import { withLocalTimes } from './views/local-times.ts'
 import { partOf } from './views/part.tsx'

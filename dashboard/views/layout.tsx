@@ -2,11 +2,11 @@
 
 import type { Child } from 'hono/jsx'
 import type { AssetUrls } from '../assets.ts'
+import type { Links } from '../auth/links.ts'
 import type { Session } from '../auth/session.ts'
 import type { Level } from '../model/health.ts'
 import { linkTo } from '../model/time-range.ts'
 import type { Section } from '../page.ts'
-import type { Links } from '../routes/links.ts'
 import { visible } from './html.ts'
 import { Areas, Tabs } from './navigation.tsx'
 import { RangeControl, type RangeControlProps } from './range-control.tsx'

@@ -1,8 +1,8 @@
 // The navigation: a few areas in the header, and the pages of the current one as tabs below it.
 
+import type { Links } from '../auth/links.ts'
 import type { Session } from '../auth/session.ts'
 import type { Section } from '../page.ts'
-import type { Links } from '../routes/links.ts'
 
 type Tab = readonly [section: Section, href: string, text: string]
 type Area = { readonly name: string; readonly tabs: readonly [Tab, ...Tab[]] }

@@ -1,4 +1,4 @@
-// Marks what is of use only with its links, for routes/links.ts.
+// Marks what is of use only with its links, for auth/links.ts.
 
 import type { Child } from 'hono/jsx'
 import { type Html, markup } from './html.ts'

@@ -2,13 +2,13 @@
 // JSON).
 
 import type { Assets } from '../assets.ts'
+import type { Links } from '../auth/links.ts'
 import { Refused } from '../auth/login-page.tsx'
 import type { Session } from '../auth/session.ts'
 import { htmlResponse, isInPlace, json } from '../exchange.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
 import { clusterOf } from '../model/node-status.ts'
 import type { Section } from '../page.ts'
-import type { Links } from '../routes/links.ts'
 import { type Html, markup, rendered, withBasePath } from './html.ts'
 import { Frame, type FrameOptions, Notice } from './layout.tsx'
 

@@ -164,7 +164,8 @@ test('a login, its forms, the audit log and an ongoing event outlast two deaths'
 
 test('a logout holds on both dashboards at once, and after a takeover that other logins survive', async () => {
   const [first, second] = await pair()
-  const [kept, ended] = [await first.login(TOKEN.reader), await first.login(TOKEN.admin)]
+  const kept = await first.login(TOKEN.reader)
+  const ended = await first.login(TOKEN.admin)
   assert.ok(await isOpen(second, ended))
   await first.post('/logout', { csrf: ended.csrf }, ended)
   assert.equal([await isOpen(first, ended), await isOpen(second, ended)], [false, false])
@@ -176,7 +177,8 @@ test('a logout holds on both dashboards at once, and after a takeover that other
 
 test('a takeover neither shortens nor extends the two ends of a login', async () => {
   const [first, second] = await pair()
-  const [used, idle] = [await first.login(TOKEN.reader), await first.login(TOKEN.reader)]
+  const used = await first.login(TOKEN.reader)
+  const idle = await first.login(TOKEN.reader)
   const openedAt = team.now
   team.now += 7 * HOUR
   assert.ok(await isOpen(first, used))

@@ -2,14 +2,15 @@
 // link, and only the definitions of the pages and actions say who may follow it. Users' text cannot
 // look like a link, since its angle brackets and quotes are escaped.
 
-import type { MiddlewareHandler } from 'hono'
-import { TrieRouter } from 'hono/router/trie-router'
-import { accessProblem } from '../auth/gate.ts'
-import type { Session } from '../auth/session.ts'
-import type { Action, AnyPage } from '../page.ts'
 import { OFFER_END, OFFER_START } from '../views/offer.tsx'
-import { splitUrl } from '../views/part.tsx'
-import { type DashboardOptions, type Env, routeOf, type Site } from './context.ts'
+import { accessProblem } from './gate.ts'
+import type { Session } from './session.ts'
+
+/** Finds what the page or action at a path requires. */
+type RouteFinder = (
+  method: 'GET' | 'POST',
+  path: string,
+) => Parameters<typeof accessProblem>[1] | undefined
 
 const OFFER = new RegExp(`${OFFER_START}(.*?)${OFFER_END}`, 'gs')
 const START_TAG = /<(?:a|form)\s[^>]*>/g
@@ -19,13 +20,12 @@ const TARGET = /\s(?:href|action)="(\/[^"?#]*)[^"]*"/
 const BUTTON = /\sclass="[^"]*\bbutton\b/
 
 export class Links {
-  private readonly router = new TrieRouter<AnyPage | Action>()
+  private readonly routeFor: RouteFinder
   private readonly base: string
 
-  constructor({ pages, actions, cookie }: Pick<DashboardOptions, 'pages' | 'actions' | 'cookie'>) {
-    for (const page of pages) this.router.add('GET', routeOf(page.path, page.patterns), page)
-    for (const action of actions) this.router.add('POST', routeOf(action.path), action)
-    this.base = cookie.base
+  constructor(routeFor: RouteFinder, base: string) {
+    this.routeFor = routeFor
+    this.base = base
   }
 
   /** Whether the session may request the path. One that is no page or action needs no role. */
@@ -36,12 +36,12 @@ export class Links {
 
   /** The page for a URL without the base path: of a live part its own, of an action the one above. */
   pageOf(url: string): string {
-    const { path, query } = splitUrl(url)
+    const [path = ''] = url.split('?')
     if (this.routeFor('POST', path) && !this.routeFor('GET', path)) {
       const above = path.slice(0, path.lastIndexOf('/'))
       return this.routeFor('GET', above) ? above : '/'
     }
-    return path.includes('/-/') ? path.slice(0, path.indexOf('/-/')) + query : url
+    return path.replace(/\/-\/.*/, '') + url.slice(path.length)
   }
 
   /**
@@ -63,20 +63,5 @@ export class Links {
         if (isOpen(tag)) return link
         return BUTTON.test(tag) ? '' : `${tag.replace(TARGET, '')}${text}</a>`
       })
-  }
-
-  private routeFor(method: 'GET' | 'POST', path: string): AnyPage | Action | undefined {
-    return this.router.match(method, path)[0][0]?.[0]
-  }
-}
-
-/** Applies `Links.usable` to every HTML response. It needs the guard `loggedIn` before it. */
-export function usableLinks({ links }: Site): MiddlewareHandler<Env> {
-  return async (request, next) => {
-    await next()
-    const { status, headers } = request.res
-    if (!headers.get('content-type')?.startsWith('text/html')) return
-    const html = links.usable(await request.res.text(), request.var.session)
-    request.res = new Response(html, { status, headers })
   }
 }
