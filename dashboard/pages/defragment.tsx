@@ -116,7 +116,7 @@ function Nothing() {
     <>
       <h1>Defragment</h1>
       <Notice level="note">
-        {`There is nothing to free: each of these stores has less than ${bytes(RECLAIMABLE_BYTES_MIN)} of free pages.`}
+        {`There is nothing to free: each of these replicas that responds has less than ${bytes(RECLAIMABLE_BYTES_MIN)} of free pages.`}
       </Notice>
       <p>
         <a href={NODES.href}>Back</a>

@@ -55,7 +55,8 @@ async function readProgress({ services, session }: PageContext): Promise<Progres
     return { state: await shardmasters.upgrade({ timeoutMs: TIMEOUT_MS }), problem: null }
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
-    return { state: null, problem: errorText(error) }
+    const problem = `Cannot read the cluster version from the shardmasters: ${errorText(error)}`
+    return { state: null, problem }
   }
 }
 

@@ -86,7 +86,7 @@ test('the page of a healthy group links to the recovery page, which offers nothi
   assert.match(await html('/groups/1'), 'href="/groups/1/recovery"')
   const page = await html('/groups/1/recovery')
   assert.match(page, 'nothing is lost')
-  assert.not.match(page, 'name="confirm"')
+  assert.not.match(page, /name="confirm"|will elect/)
 })
 
 test('the shardmasters are rebuilt only by an admin who typed the words under the current preview', async () => {

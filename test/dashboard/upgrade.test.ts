@@ -100,6 +100,13 @@ test('an admin finishes the upgrade by typing a word, and the change log records
   )
 })
 
+test('without shardmasters, the page says what it cannot read', async () => {
+  const error = new ShardglassError({ code: 'timeout', detail: 'late', outcome: 'not_applied' })
+  rig.dashboard.services.clients.of(TOKEN.admin).shardmasters.upgrade = () => Promise.reject(error)
+  const page = await (await rig.get('/upgrade', { cookie: session.cookie })).text()
+  assert.match(page, 'Cannot read the cluster version from the shardmasters: late.')
+})
+
 test('only an unresponsive replica can be given up', async () => {
   stand({ ...READY, waitsFor: ['1/2'] })
   assert.match(await textOf('/upgrade'), /can be finished once the new release runs on/)

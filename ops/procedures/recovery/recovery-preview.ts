@@ -203,7 +203,8 @@ function whyUnnecessary(inputs: RecoveryInputs, voters: readonly Candidate[]): s
   // Without a leader, a replica that seems to be pending removal may have been removed.
   const reachable = peers.length + (strength.voters === null ? 0 : strength.leavers.length)
   if (reachable * 2 <= newest.voters) return null
-  return `${reachable} of ${newest.voters} replicas are reachable: nothing is lost, they will elect a leader`
+  const election = strength.voters === null ? ', they will elect a leader' : ''
+  return `${reachable} of ${newest.voters} replicas are reachable: nothing is lost${election}`
 }
 
 /** Whether the replica knows that a recovery has replaced its log. */
