@@ -333,7 +333,7 @@ type ConfigModel = {
   readonly archived: ArchiveResult<HandoffsAnswer> | null
   /** Set if this configuration requests a cancellation. */
   readonly cancellation: CancelResult | null
-  /** The trace of the change and its handoffs; null until a node has named the cluster. */
+  /** The trace of the change and its handoffs; null for 0, or until a node names the cluster. */
   readonly traceId: string | null
 }
 
@@ -361,7 +361,7 @@ export const configPage = page<ConfigModel>({
     const moving = handoffs.filter(one => one.config === num)
     return {
       ...{ config, latest, diff },
-      traceId: cluster === null ? null : configTraceId(cluster, num),
+      traceId: cluster === null || num === 0 ? null : configTraceId(cluster, num),
       moves: movesOf(handoffs, view).filter(({ open }) => open.some(one => one.config === num)),
       archived: hasHandoffs ? await searchHandoffs(context, { config: num }) : null,
       cancellation:
@@ -437,9 +437,7 @@ function Cause({ config, diff, changes, names }: ConfigModel & Named) {
           </>
         )}
         <dt>Decided</dt>
-        <dd>
-          <Time ms={config.at} text={`${time(config.at)} UTC`} />
-        </dd>
+        <dd>{config.at > 0 ? <Time ms={config.at} text={`${time(config.at)} UTC`} /> : '–'}</dd>
         <dt>Moved</dt>
         <dd>{diff === null ? '–' : plural(diff.moved.length, 'shard')}</dd>
         <dt>Groups</dt>

@@ -293,10 +293,12 @@ function Timeline({ result: { value } }: { readonly result: ArchiveResult<Timeli
           : 'None in the part of the archive that was searched.'}
       </Empty>
     )
-  // The entry of a leader's term tells of its end.
+  // The entry of an election or of a leader's term tells of its end.
   const dated = value.entries.map(entry => ({
     ...entry,
-    ms: (entry.startMicros + (entry.name === SPAN.leadership ? entry.durationMicros : 0)) / 1000,
+    ms:
+      (entry.startMicros + (NAMING_THEIR_NODE.includes(entry.name) ? entry.durationMicros : 0)) /
+      1000,
     text:
       (NAMING_THEIR_NODE.includes(entry.name) ? '' : `${entry.node}: `) +
       plainTimelineText(entry.text),

@@ -73,7 +73,7 @@ test("machines' columns show the part of their names that differs", async () => 
     const heads = (await get('/overview/-/machines')).matchAll(/<a [^>]*title=".*?">(.*?)</g)
     assert.equal([...heads].map(([, label]) => label).join(' '), labels)
   }
-  assert.match(await get('/'), /title="A keyspace counts as its rows[^>]*>Keys/)
+  assert.match(await get('/'), /title="Until the leader [^>]* counts as its rows[^>]*>Keys/)
 })
 
 test('above 256 shards, the leaders are asked for the busiest, once for all viewers', () =>

@@ -50,6 +50,8 @@ export class OtlpReceiver {
   /** On the port that it had before, if it had one. */
   listen(): Promise<void> {
     const server = createServer((request, response) => {
+      // A dashboard that takes this for its archive asks it for the latest handoffs.
+      if (request.url?.startsWith('/v1/handoffs?')) return void response.writeHead(404).end()
       const chunks: Buffer[] = []
       request.on('data', chunk => chunks.push(chunk))
       request.on('end', () => {
