@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../ops/machine/local/ports.ts'
+import { ShardmasterClient } from '../../server/client/clerk.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import {
@@ -154,6 +155,37 @@ test('a failed write is found too, and a key without requests has none', async (
   assert.equal([row.isFailed, row.replay, others], [true, null, []])
   assert.match(row.sentence, 'group 1 had no leader')
   assert.equal(await rowsFor('never-used'), [])
+})
+
+test("a client's failed requests include those that get 401, 403 and 409", async () => {
+  const [node] = cluster.group(2)
+  const admin = new ShardmasterClient({ shardmasters: [cluster.group(0)[0].url], token: TOKEN })
+  const send = async (token, method, path) => {
+    const headers = { ...HEADERS, authorization: `Bearer ${token}` }
+    return (await fetch(node.url + path, { method, headers, body: '1' })).status
+  }
+  try {
+    const { token: reader } = await admin.tokens.create({ name: 'report', role: 'reader' })
+    const { token: writer } = await admin.tokens.create({ name: 'counter', role: 'writer' })
+    await until('403', async () => (await send(reader, 'PUT', '/v1/kv/before')) === 403)
+    await until('409', async () => (await send(writer, 'POST', '/v1/add/before')) === 409)
+    await admin.tokens.revoke('report')
+    await until('401', async () => (await send(reader, 'PUT', '/v1/kv/before')) === 401)
+  } finally {
+    await admin.close()
+  }
+  for (const [token, cause] of [
+    ['report', /refused: the role or prefix .* \(forbidden\)$/],
+    ['report', /refused: its token has expired or was revoked/],
+    ['counter', /rejected: the stored value .* \(conflict\)$/],
+  ]) {
+    await until(`${cause} of ${token}`, async () => {
+      const { requests } = await json(`/requests.json?token=${token}&only=failed`)
+      return requests?.some(row => cause.test(row.sentence))
+    })
+  }
+  const none = await text(`${url}/requests?token=nobody&from=6h`)
+  assert.match(none, /No slow or failed request of nobody was traced in the last 6h/)
 })
 
 test('traces and metrics have no key names, and probes wrote no keys', async () => {
