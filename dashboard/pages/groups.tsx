@@ -7,6 +7,7 @@ import { type CallResult, callJson } from '../../server/client/connection/call-n
 import type { FleetView } from '../../server/client/shardmaster/fleet.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { hasRole } from '../auth/gate.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { addressesText } from '../model/change-form.ts'
 import { electionLink } from '../model/election.ts'
@@ -42,6 +43,8 @@ type GroupModel = {
   readonly timeline: ArchiveResult<TimelineAnswer>
 }
 
+const NO_TRACES = { value: null, problem: 'Traces need the role reader.', isAbsent: false }
+
 export const groupPage = page<GroupModel>({
   path: '/groups/{gid}',
   role: 'monitor',
@@ -57,11 +60,18 @@ export const groupPage = page<GroupModel>({
       return new Missing(404, 'No group with that number is in the configuration or known to run.')
     const { archive } = services.clients.of(session.token)
     const caller = { connections: services.connections, token: session.token }
+    const mayTrace = hasRole(session, 'reader')
     const [instances, timeline] = await Promise.all([
-      recentInstances(caller, group, 15),
-      queryArchive(archive, client =>
-        client.timeline({ gid: group.gid, limit: 12, before: query.get('before') || undefined }),
-      ),
+      mayTrace ? recentInstances(caller, group, 15) : [],
+      !mayTrace
+        ? NO_TRACES
+        : queryArchive(archive, client =>
+            client.timeline({
+              gid: group.gid,
+              limit: 12,
+              before: query.get('before') || undefined,
+            }),
+          ),
     ])
     const events = latestChanges(services.recorder.events(0), 10, group.gid)
     const disks = disksOf(group, url => services.reader.metrics.diskOf(url))
@@ -107,7 +117,7 @@ export const groupPage = page<GroupModel>({
     replicas: model => <ReplicaTable {...model} />,
     shards: ({ group }, { query }) =>
       group.gid === 0 ? null : <Shards group={group} query={query} />,
-    tail: ({ group, instances }, { services: { reader } }) => (
+    tail: ({ group, instances }, { services: { reader }, session }) => (
       <Panel
         title="Recent instances"
         note={
@@ -117,7 +127,9 @@ export const groupPage = page<GroupModel>({
         }
       >
         {instances.length === 0 ? (
-          <Empty>No node reported recent instances.</Empty>
+          <Empty>
+            {hasRole(session, 'reader') ? 'No node reported recent instances.' : NO_TRACES.problem}
+          </Empty>
         ) : (
           <InstanceTable rows={instances} namesOf={replicaNames(reader.view, reader.names)} />
         )}

@@ -169,7 +169,8 @@ async function load(context: PageContext, fields: URLSearchParams): Promise<Mode
     const past = await readKeyPast(await keyAccessOf(context), client, query)
     return { ...empty, key, prefix: folderOf(key, DELIMITER), past }
   } catch (error) {
-    return { ...empty, problem: problemOf(error) }
+    const subject = name === '' ? 'The keyspaces cannot be listed. ' : ''
+    return { ...empty, problem: subject + problemOf(error) }
   }
 }
 

@@ -12,7 +12,7 @@ import {
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Delivery, ListedToken } from '../../server/client/shardmaster/token-calls.ts'
 import type { Session } from '../auth/session.ts'
-import { usageOf } from '../model/client-reader.ts'
+import { clientsOf, usageOf } from '../model/client-reader.ts'
 import { hasHeardShardmaster } from '../model/node-status.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { creationText, revocationText } from '../recorder/token-changes.ts'
@@ -32,6 +32,8 @@ type SettingsModel = TokensModel & {
 
 const DAY_MS = 86_400_000
 const LIST_MS = 2_000
+/** The most refused clients, among which are those that still call with an expired token. */
+const REFUSED_READ = 100
 
 const ROLE_TEXTS: Readonly<Record<Role, string>> = {
   monitor: 'metrics and status, but no keys',
@@ -58,7 +60,12 @@ async function modelOf({ services, session, query }: PageContext): Promise<Setti
     if (!(error instanceof ShardglassError)) throw error
     return errorText(error)
   })
-  const usage = await usageOf({ ...services, view, token: session.token })
+  const access = { ...services, view, token: session.token }
+  const [usage, refused] = await Promise.all([
+    usageOf(access),
+    clientsOf(access, { sort: 'refused', limit: REFUSED_READ }),
+  ])
+  const refusals = new Map(refused.clients.map(({ name, lastRefusal }) => [name, lastRefusal]))
   const search = query.get('search')?.trim() ?? ''
   const at = services.nowMs()
   const found = latestByName(typeof tokens === 'string' ? [] : tokens)
@@ -67,7 +74,9 @@ async function modelOf({ services, session, query }: PageContext): Promise<Setti
   return {
     at,
     tokens: found.filter(({ state }) => state === 'valid'),
-    expiredTokens: found.filter(({ state }) => state === 'expired'),
+    expiredTokens: found
+      .filter(({ state }) => state === 'expired')
+      .map(token => ({ ...token, refusedAt: refusals.get(token.name)?.at })),
     search,
     hasUsage: usage.since !== null,
     usageNote: memoryText(usage, at),

@@ -3,13 +3,18 @@
 import type { ListedToken } from '../../server/client/shardmaster/token-calls.ts'
 import type { Session } from '../auth/session.ts'
 import { ClientLink, LastUsed } from './client-table.tsx'
-import { time } from './format.ts'
+import { ago, time } from './format.ts'
 import { visible } from './html.ts'
 import { Csrf, Empty, Notice, Panel, Table, Time } from './layout.tsx'
 import { Paged } from './paged.tsx'
 import { timed } from './times.tsx'
 
-type UsedToken = ListedToken & { readonly lastUsedAt: number | null }
+type UsedToken = ListedToken & {
+  /** When a node last accepted it. */
+  readonly lastUsedAt: number | null
+  /** The last refused call with an expired token. */
+  readonly refusedAt?: number | undefined
+}
 
 export type TokensModel = {
   readonly at: number
@@ -93,14 +98,14 @@ function TokenSearch({ search }: Pick<TokensModel, 'search'>) {
 }
 
 function TokenRow({ token, model, session }: Props & { readonly token: UsedToken }) {
-  const { name, role, state, expiresAt, lastUsedAt } = token
+  const { name, role, state, expiresAt, lastUsedAt, refusedAt } = token
   return (
     <tr>
       <th scope="row">
         <ClientLink name={name} />
       </th>
       <td>{role}</td>
-      <td>
+      <td class="reach">
         <Reach {...token} />
       </td>
       <td>
@@ -112,6 +117,11 @@ function TokenRow({ token, model, session }: Props & { readonly token: UsedToken
           <LastUsed at={lastUsedAt} nowMs={model.at} />
         ) : (
           <span class="dim">unknown</span>
+        )}
+        {refusedAt !== undefined && (
+          <div class="warn">
+            refused <Time ms={refusedAt} text={ago(refusedAt, model.at)} />
+          </div>
         )}
       </td>
       <td>

@@ -157,7 +157,13 @@ test('the keyboard searches, sorts and opens a client', () =>
   }))
 
 test('the pages pass axe and fit a phone', async () => {
-  await checkPages(rig, ['/clients', '/clients?token=tenant-1', KEY_PAGE, '/settings?search=r'])
+  await checkPages(rig, [
+    '/clients',
+    '/clients?token=tenant-1',
+    KEY_PAGE,
+    '/settings?search=x',
+    `/clients?token=${'x'.repeat(64)}`,
+  ])
   assert.equal(rig.faults, [])
 })
 

@@ -207,7 +207,10 @@ test('while the shardmasters are down, the keyspaces are listed without figures'
     throw new ShardglassError({ code: 'timeout', detail: 'no response', outcome: 'not_applied' })
   }
   const html = await get(PATH)
+  isCatalogDown = true
+  const withoutCatalog = await get(PATH)
   shardmasters.query = query
+  assert.match(withoutCatalog, /The keyspaces cannot be listed\. Group 1 has no leader/)
   assert.deepEqual([namesIn(html), html.includes('figures cannot be read')], [['default'], true])
 })
 

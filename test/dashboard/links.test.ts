@@ -119,6 +119,11 @@ test('on a healthy cluster, each role can use every link and form that it is off
   assert.deepEqual(await faultsOfAllRoles(), [])
 })
 
+test("a group's page tells a monitor that traces need a role, and not that there are none", async () => {
+  const page = await (await rig.get('/groups/1', await rig.login(TOKENS.monitor))).text()
+  assert.equal(page.match(/Traces need the role reader/g)?.length, 2)
+})
+
 test('each role can also use them while two machines and a quorum are lost', async () => {
   deployment.kill('m1')
   deployment.kill('m4')

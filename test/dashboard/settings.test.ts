@@ -74,7 +74,7 @@ test('each token is listed with the keys that it reaches', async () => {
   }
 })
 
-test('an expired token is listed with its last call, until it is replaced or revoked', async () => {
+test('an expired token is listed with its last refused call, until it is replaced or revoked', async () => {
   const { token } = await tokens.create({ name: 'old-a', role: 'reader', ttlMs: 1000 })
   await tokens.create({ name: 'old-b', role: 'reader', ttlMs: 1000 })
   const expired = async () => (await tokens.list()).filter(({ state }) => state === 'expired')
@@ -85,7 +85,7 @@ test('an expired token is listed with its last call, until it is replaced or rev
   const listed = async () =>
     (await rowsOf('Tokens', '/settings?search=old-')).map(row => `${row[0]} ${row[3]} ${row[4]}`)
   const [first, second] = await listed()
-  assert.match(first, /^old-a expired \d{4}-\d\d-\d\d [\d:]+ (now|.* ago)$/)
+  assert.match(first, /^old-a expired \d{4}-\d\d-\d\d [\d:]+ .*refused (now|.* ago)$/)
   assert.match(second, /^old-b expired .* not seen$/)
   assert.deepEqual(JSON.parse(await get('/settings.json?search=old-')).tokens, [])
   const revoke = (more = {}) =>
