@@ -1,7 +1,7 @@
 // How long each group did not serve, from the events of an outage. Probes and findings overlap.
 
 import { namesText } from '../../ops/monitoring/alerts/findings/explanations.ts'
-import { endOf, type TimelineEvent } from '../recorder/event-log.ts'
+import { concerns, endOf, type TimelineEvent } from '../recorder/event-log.ts'
 import { theGroup } from '../recorder/states.ts'
 import { seconds } from '../views/format.ts'
 import { sentence } from './machines.ts'
@@ -38,7 +38,7 @@ export function durationText(ms: number): string {
 function downtimeMs(outages: readonly TimelineEvent[], gid: number, now: number): number {
   let total = 0
   let counted = 0
-  for (const event of outages.filter(({ gids }) => gids.includes(gid))) {
+  for (const event of outages.filter(one => concerns(one, gid))) {
     const end = Math.min(now, endOf(event))
     total += Math.max(0, end - Math.max(event.at, counted))
     counted = Math.max(counted, end)

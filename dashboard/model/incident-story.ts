@@ -39,7 +39,9 @@ export function evidenceOf(incident: Incident, events: readonly TimelineEvent[])
   const causes = causesIn(incident, meanwhile)
   const foundedAt = foundingEnd(events)
   const changes = related.filter(one => isChange(one) && one.at > foundedAt && !harms.includes(one))
-  const logged = meanwhile.filter(one => one.kind === 'log' && !causes.includes(one))
+  const logged = meanwhile
+    .filter(one => one.kind === 'log' && !one.isResolved && !causes.includes(one))
+    .filter(one => one.level === 'bad' || endOf(one) >= at - SKEW_MS)
   return {
     harm: harms.toSorted(firstBy(({ kind }) => kind === 'finding')),
     clients: clientsIn(incident, meanwhile),
@@ -51,18 +53,17 @@ export function evidenceOf(incident: Incident, events: readonly TimelineEvent[])
   }
 }
 
-/** The events of all lines, and whatever else concerned its groups while it lasted. Oldest first. */
+/** What concerned its groups while it lasted, and what came first. Earlier changes would bury that. */
 export function eventsOf(
   incident: Incident,
-  evidence: Evidence,
+  { changes: _, ...evidence }: Evidence,
   events: readonly TimelineEvent[],
 ): readonly TimelineEvent[] {
   const { at, endedAt, troubles } = incident
   const during = relatedTo(incident, events).filter(
     one => one.at >= at - SKEW_MS && (endedAt === null || one.at <= endedAt + SKEW_MS),
   )
-  const all = new Set([...during, ...troubles, ...Object.values(evidence).flat()])
-  return [...all].sort((one, other) => one.at - other.at)
+  return [...new Set([...during, ...troubles, ...Object.values(evidence).flat()])]
 }
 
 export function storyOf(incident: Incident, evidence: Evidence, now: number): Story {
@@ -111,7 +112,9 @@ function causesIn(
   )
   const logged = faults.filter(one => one.kind === 'log' && one.at <= at + QUIET_MS)
   if (logged.length > 0) return logged
-  const early = faults.filter(one => one.at <= at + SKEW_MS && endOf(one) >= at - SKEW_MS)
+  const early = faults.filter(
+    one => one.at <= at + SKEW_MS && (one.endedAt === undefined || endOf(one) >= at),
+  )
   // A finding that follows an outage describes what is left of it.
   const findings = early.filter(one => one.kind === 'finding' && (harm !== 'outage' || one.at < at))
   return [...findings, ...early.filter(({ kind }) => kind !== 'finding')]

@@ -65,9 +65,7 @@ export const incidentPage = page<IncidentModel>({
       return new Missing(404, 'No incident began at this time. The history covers 7 days.')
     const evidence = evidenceOf(found, all)
     const line = LINES.find(one => one === query.get('line')) ?? null
-    const events = eventsOf(found, evidence, all).filter(
-      one => line === null || evidence[line].includes(one),
-    )
+    const events = line === null ? eventsOf(found, evidence, all) : evidence[line]
     return {
       ...entryOf(found),
       now,
@@ -75,7 +73,7 @@ export const incidentPage = page<IncidentModel>({
       story: storyOf(found, evidence, now),
       counts: Object.fromEntries(LINES.map(one => [one, evidence[one].length])),
       line,
-      events,
+      events: events.toSorted((one, other) => one.at - other.at),
       eventCount: events.length,
     }
   },
@@ -136,7 +134,7 @@ function Events({ href, line, events, now, query }: IncidentModel & Pick<PageCon
       >
         {line !== null && (
           <p>
-            <a href={`${href}#events`}>All events of this incident</a>
+            <a href={`${href}#events`}>Events of this incident</a>
           </p>
         )}
         <PagedEvents events={events} now={now} address={{ path: href, query }} />

@@ -262,6 +262,8 @@ test('a lost majority is told from its outage, and not from the findings after t
       level: 'note',
       href: '/clients?token=cron',
     }),
+    eventAt(85, 95, 'kv1-m4 did not respond.', { kind: 'node', gids: [1] }),
+    eventAt(90, undefined, 'Switch it off.', { kind: 'log', level: 'bad', isResolved: true }),
     eventAt(99, 400, 'kv1-m2 did not respond.', { kind: 'node', gids: [1] }),
     failedProbes(100, 199),
     eventAt(104, 198, 'No quorum on this side.', {
@@ -327,6 +329,10 @@ test('each incident has the title and the time of its gravest harm', () => {
       ['outage 0-100 Group 1 did not serve for 45 s.'],
     ],
     [
+      [eventAt(0, 6, 'No quorum on this side.', { ...quorum, gids: [] }), failedProbes(6, 8)],
+      ['outage 0-8 Group 1 did not serve for 8 s.'],
+    ],
+    [
       [failedProbes(0, 20, 0), failedProbes(0, 30)],
       ['outage 0-30 Group 1 and the shardmasters did not serve for up to 30 s.'],
     ],
@@ -381,7 +387,7 @@ test("an incident's changes and events, and the timeline's lists, can be read to
   const incident = `/incidents/${outages[0].at}`
   const changes = linkOf(await get(rig, incident), String.raw`all \d+ events`)
   assert.is(await readAll(changes, 'Next events', /<p>Token t\d+/g), 450)
-  assert.is(await readAll(incident, 'Next events', /<p>(?:Token t\d+|Reads)/g), 451)
+  assert.match(await get(rig, incident), '<p>Reads through group 1 failed.')
   assert.is(await readAll('/timeline?from=24h', 'Next events', /<p>Token t\d+/g), 450)
   assert.is(await readAll('/timeline?from=24h', 'Next incidents', /\/incidents\/\d+/g), 12)
 })
