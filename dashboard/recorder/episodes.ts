@@ -68,16 +68,18 @@ export class Episodes {
     const impact = known?.impact ?? state.impact
     const clients = distinctClients(known, state)
     const { action } = state
+    const gids = [...new Set([...(known?.gids ?? []), ...state.gids])]
     const isUnchanged =
       !isWorse &&
       impact === known?.impact &&
       symptoms.length === (known?.symptoms?.length ?? 0) &&
+      gids.length === known?.gids.length &&
       clients?.length === known?.clients?.length &&
       withoutNumbers(action ?? '') === withoutNumbers(known?.action ?? '')
     if (known?.endedAt === null && isUnchanged) return
     const event = known ?? { ...state, id: `${key}@${now}`, at }
     const { level, text } = isWorse ? state : event
-    const latest = { level, text, action, symptoms, impact, clients }
+    const latest = { level, text, action, symptoms, impact, clients, gids }
     this.save(key, { ...event, ...latest, endedAt: null, isCutOff: undefined })
   }
 

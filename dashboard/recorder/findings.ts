@@ -1,6 +1,7 @@
 // Converts the health check's findings into timeline states (episodes.ts) and into log lines.
 
 import type { Finding, Verdict } from '../../ops/monitoring/alerts/findings/verdict.ts'
+import { statesOutage } from '../../ops/monitoring/health/ranking.ts'
 import type { Log } from '../../server/process/log.ts'
 import { type State, withoutNumbers } from './episodes.ts'
 
@@ -24,7 +25,7 @@ export function stateOf(finding: Finding): State {
     key: `${key} ${level} ${withoutNumbers(text)}`,
     kind: 'finding',
     level: level === 'bad' ? 'bad' : isExpected(finding) ? 'note' : 'warn',
-    gids: gid === null ? [] : [gid],
+    gids: gid === null ? unservedGroups(finding) : [gid],
     symptoms: symptoms.map(symptom => symptom.text),
     clients: symptoms.flatMap(
       symptom => /^\/clients\?token=(.+)/.exec(symptom.href ?? '')?.[1] ?? [],
@@ -32,6 +33,12 @@ export function stateOf(finding: Finding): State {
     ...{ text, href, condition, action },
     ...(impact !== 'none' && { impact }),
   }
+}
+
+/** An outage of the whole view, such as a lost majority of machines, has its groups as symptoms. */
+function unservedGroups(finding: Finding): number[] {
+  if (!statesOutage(finding)) return []
+  return [...new Set(finding.symptoms.filter(statesOutage).flatMap(({ gid }) => gid ?? []))]
 }
 
 function isExpected({ condition, level }: Finding): boolean {

@@ -301,6 +301,15 @@ test('a lost majority is told from its outage, and not from the findings after t
   assert.not.match(page, /is admitted|kv2-m4|cron|Start m2/)
 })
 
+test('a lost majority of machines is headed by the groups that did not serve', async () => {
+  const { deployment, rig } = await deployed()
+  for (const name of ['m2', 'm3']) deployment.kill(name)
+  await deployment.run(3)
+  const { verdict, incidents } = await json(rig, '/overview.json')
+  assert.is(verdict.findings[0].condition, 'MinorityView')
+  assert.match(incidents[0].text, /^Group 1, group 2 and the shardmasters did not serve for/)
+})
+
 test('an outage has its own title while a warning is open, and leads Recent events', async () => {
   const later = [1_500, 2_000, 2_500].map(at => eventAt(at, at + 60, 'shop is refused.', REFUSED))
   const events = [eventAt(0, null, 'Machine m4 is unreachable.', SILENT), failedProbes(600, 630)]

@@ -158,7 +158,7 @@ steps.add('a lost quorum leads both verdicts, and is the only incident', async c
   await untilGood()
   const { incidents } = await pages.json('/timeline.json')
   assert.is(incidents.length, 1)
-  assert.match(incidents[0].text, /^Group 1 .*did not serve for/)
+  assert.match(incidents[0].text, /^Group 1 .*did not serve for/, incidents[0].text)
 })
 
 steps.run()
