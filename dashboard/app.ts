@@ -32,7 +32,7 @@ export class Dashboard {
     const links = linksOf(options)
     const responses = new Responses({ assets, reader, links, base })
     this.streams = new LiveStreams({ reader, sessions, links, onFault, base })
-    const submissions = new Submissions(services.nowMs)
+    const submissions: Site['submissions'] = new Submissions(services.nowMs)
     this.hono = appOf({ ...options, responses, links, streams: this.streams, submissions })
   }
 

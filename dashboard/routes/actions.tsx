@@ -30,7 +30,11 @@ export function actionRoutes(site: Site): Hono<Env> {
 }
 
 /** Runs the action in a span. Of the form that records only `op`, since other fields may hold keys. */
-async function act(site: Site, action: Action, request: Request): Promise<Response | FileSender> {
+async function act(
+  site: Site,
+  action: Action,
+  request: Request,
+): Promise<Response | FileSender<Request>> {
   const { services, tracer } = site
   const { session, form } = request.var
   const op = form.get('op') ?? ''

@@ -41,7 +41,7 @@ export type Site = DashboardOptions & {
   readonly responses: Responses
   readonly links: Links
   readonly streams: LiveStreams
-  readonly submissions: Submissions
+  readonly submissions: Submissions<Request>
 }
 
 export type Env = {

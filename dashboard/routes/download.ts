@@ -5,14 +5,14 @@ import { generateCookie } from 'hono/cookie'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Download } from '../page.ts'
 import { FORM_ID_FIELD } from '../views/layout.tsx'
-import type { Env, Site } from './context.ts'
+import type { Env, Request, Site } from './context.ts'
 import type { FileSender } from './submissions.ts'
 
 /** A browser that takes nothing for this long is cut off, which frees what the producer holds. */
 const STALLED_MS = 60_000
 
 /** Rejects if the first piece fails, while an error page is still possible. */
-export async function download({ onFault }: Site, file: Download): Promise<FileSender> {
+export async function download({ onFault }: Site, file: Download): Promise<FileSender<Request>> {
   const { pieces, contentType, name } = file
   const first = await pieces.next()
   return request => {

@@ -4,7 +4,6 @@
 
 import { hash } from 'node:crypto'
 import { FORM_ID_FIELD } from '../views/layout.tsx'
-import type { Request } from './context.ts'
 
 /** How long a result is kept for a repeat. */
 export const RESULT_KEPT_MS = 10 * 60_000
@@ -12,19 +11,19 @@ export const RESULT_KEPT_MS = 10 * 60_000
 const RESULTS_MAX = { count: 1_000, bytes: 32 * 1024 * 1024 }
 
 /** Sends a file, which is produced as it is read and so can go to one request only. */
-export type FileSender = (request: Request) => Response
+export type FileSender<Request> = (request: Request) => Response
 
 type Result = Pick<Response, 'status' | 'headers'> & { readonly body: ArrayBuffer }
 
-type Running = {
-  readonly result: Promise<Result | FileSender>
+type Running<Request> = {
+  readonly result: Promise<Result | FileSender<Request>>
   /** The browser has abandoned all posts but this one. */
   latest: Request
 }
 
-export class Submissions {
+export class Submissions<Request extends { readonly req: { readonly path: string } }> {
   private readonly nowMs: () => number
-  private readonly running = new Map<string, Running>()
+  private readonly running = new Map<string, Running<Request>>()
   /** In the order in which they ended. */
   private readonly ended = new Map<string, Result & { readonly atMs: number }>()
   private endedBytes = 0
@@ -37,7 +36,7 @@ export class Submissions {
   async once(
     request: Request,
     form: URLSearchParams,
-    act: () => Promise<Response | FileSender>,
+    act: () => Promise<Response | FileSender<Request>>,
   ): Promise<Response> {
     // The form has the session's CSRF secret, or the token of a login, so no other user has its key.
     const key = form.has(FORM_ID_FIELD)
@@ -59,8 +58,8 @@ export class Submissions {
   /** A download is not kept: it changes nothing, and its page stays open for another click. */
   private async run(
     key: string,
-    act: () => Promise<Response | FileSender>,
-  ): Promise<Result | FileSender> {
+    act: () => Promise<Response | FileSender<Request>>,
+  ): Promise<Result | FileSender<Request>> {
     try {
       const response = await act()
       if (typeof response === 'function') return response

@@ -163,7 +163,8 @@ test('another form with the same content acts again, and so does an old one', as
 })
 
 test("a form's result goes neither to another login nor to one that has ended", async () => {
-  const [own, other] = [await rig.login(TOKEN.admin), await rig.login(TOKEN.admin)]
+  const own = await rig.login(TOKEN.admin)
+  const other = await rig.login(TOKEN.admin)
   const fields = { name: 'secret', role: 'reader', formId: 'known' }
   const post = formOf('/settings/tokens', fields, own)
   assert.match((await post()).text, /only once/)
