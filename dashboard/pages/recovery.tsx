@@ -15,13 +15,13 @@ import {
 import { chooseRecovery } from '../../ops/procedures/recovery/recovery-choice.ts'
 import type { RecoveryRefusal } from '../../ops/procedures/recovery/recovery-preview.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import type { Session } from '../auth/session.ts'
 import { sentence } from '../model/machines.ts'
 import { nextStepsOf } from '../model/next-steps.ts'
 import { wholeParam } from '../model/params.ts'
 import { remediesIn } from '../model/remedies.ts'
 import { type Action, errorText, Missing, type Outcome, type PageContext, page } from '../page.ts'
 import { Advice, Links } from '../views/advice.tsx'
+import { refusedOn } from '../views/failure.tsx'
 import { ranges } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Notice, Panel, Table } from '../views/layout.tsx'
@@ -40,7 +40,7 @@ type RecoveryModel = {
 
 /** Below the limit for a configuration's reason, because the procedure adds text of its own. */
 const REASON_MAX = 150
-const CHANGED = 'The cluster has changed since the preview: read it again.'
+const CHANGED = 'The cluster has changed since the preview: read it again below.'
 
 export const recoveryPage = page<RecoveryModel>({
   path: '/groups/{gid}/recovery',
@@ -62,7 +62,7 @@ export const recoveryPage = page<RecoveryModel>({
     refusal: recovery.type === 'refused' ? recovery.detail : null,
     lost,
   }),
-  view: ({ gid, recovery, lost, doubt }, { session, services }) => (
+  view: ({ gid, recovery, lost, doubt }, context) => (
     <div class="recovery">
       <h1>{titleOf(gid)}</h1>
       <p class="dim">
@@ -80,7 +80,7 @@ export const recoveryPage = page<RecoveryModel>({
             gid={gid}
             consequences={recovery.consequences}
             label={recovery.title}
-            session={session}
+            context={context}
           />
         </Panel>
       )}
@@ -107,11 +107,13 @@ export const recoveryPage = page<RecoveryModel>({
             gid={gid}
             consequences={lost}
             label="Reopen empty"
-            session={session}
+            context={context}
           />
         </Panel>
       )}
-      {recovery.type === 'refused' && <NextStepsPanel steps={nextStepsOf(services.reader)} />}
+      {recovery.type === 'refused' && (
+        <NextStepsPanel steps={nextStepsOf(context.services.reader)} />
+      )}
       <Back gid={gid} />
     </div>
   ),
@@ -177,18 +179,25 @@ function Confirm(props: {
   readonly gid: Scope
   readonly consequences: unknown
   readonly label: string
-  readonly session: Session
+  readonly context: PageContext
 }) {
-  const { verb, gid, consequences, label, session } = props
+  const { verb, gid, consequences, label } = props
+  const { session, query, draft } = props.context
   const confirmation = confirmationOf(verb, gid)
   return (
     <form class="stack" method="post" action={`/recovery/${verb}`}>
       <Csrf session={session} />
       <input type="hidden" name="gid" value={gid} />
       <input type="hidden" name="terms" value={digestOf(consequences)} />
+      <input type="hidden" name="others" value={query.get('others') ?? ''} />
       <label>
         Reason, for the history (optional)
-        <input name="reason" maxlength={REASON_MAX} autocomplete="off" />
+        <input
+          name="reason"
+          value={draft?.get('reason') ?? ''}
+          maxlength={REASON_MAX}
+          autocomplete="off"
+        />
       </label>
       <label>
         {`Type “${confirmation}” to confirm`}
@@ -239,21 +248,22 @@ function confirmedAction(verb: Verb, prepare: Prepare): Action {
     role: 'admin',
     async run(context, form) {
       const { services, session } = context
+      const refuse = (status: number, text: string) => failed(context, form, status, text)
       const gid = gidIn(form.get('gid'))
-      if (gid === null) return failed(0, 400, 'The group number must be 0 or greater.')
+      if (gid === null) return refuse(400, 'The group number must be 0 or greater.')
       if (form.get('confirm')?.trim() !== confirmationOf(verb, gid))
-        return failed(gid, 400, `Type “${confirmationOf(verb, gid)}” to confirm.`)
+        return refuse(400, `Type “${confirmationOf(verb, gid)}” to confirm.`)
       const reason = form.get('reason') ?? ''
       if (reason.length > REASON_MAX)
-        return failed(gid, 400, `The reason is limited to ${REASON_MAX} characters.`)
+        return refuse(400, `The reason is limited to ${REASON_MAX} characters.`)
       let progress = ''
       const onDecided = () => {
         progress = 'The recovery has begun, and then: '
       }
       try {
         const step = await prepare(context, gid)
-        if (step.type === 'refused') return failed(gid, 409, step.detail)
-        if (digestOf(step.consequences) !== form.get('terms')) return failed(gid, 409, CHANGED)
+        if (step.type === 'refused') return refuse(409, step.detail)
+        if (digestOf(step.consequences) !== form.get('terms')) return refuse(409, CHANGED)
         const result = await services.audit.around(
           session.grant.name,
           step.title.toLowerCase(),
@@ -261,17 +271,21 @@ function confirmedAction(verb: Verb, prepare: Prepare): Action {
           ({ type }) => type,
         )
         await services.reader.refresh()
+        if (result.type === 'refused') return refuse(409, result.detail)
         return outcomeOf(context, gid, result)
       } catch (error) {
         if (!(error instanceof ShardglassError)) throw error
-        return failed(gid, error.status ?? 503, progress + errorText(error))
+        return refuse(error.status ?? 503, progress + errorText(error))
       }
     },
   }
 }
 
-function outcomeOf({ services }: PageContext, gid: Scope, result: ProcedureResult): Outcome {
-  if (result.type === 'refused') return failed(gid, 409, result.detail)
+function outcomeOf(
+  { services }: PageContext,
+  gid: Scope,
+  result: Exclude<ProcedureResult, RecoveryRefusal>,
+): Outcome {
   const steps = nextStepsOf(services.reader, { isJustRecovered: result.steps !== undefined })
   const body = (
     <div class="recovery">
@@ -293,17 +307,15 @@ function outcomeOf({ services }: PageContext, gid: Scope, result: ProcedureResul
   return { type: 'show', status: 200, section: 'nodes', title: titleOf(gid), body }
 }
 
-function failed(gid: Scope, status: number, text: string): Outcome {
-  const body = (
-    <>
-      <h1>The recovery was not completed</h1>
-      <Notice level="warn">{visible(text)}</Notice>
-      <p>
-        <a href={`/groups/${gid}/recovery`}>Back to the preview</a>
-      </p>
-    </>
-  )
-  return { type: 'show', status, section: 'nodes', title: 'Request failed', body }
+/** Shows the preview as it is now, with the reason that was typed. */
+function failed(
+  context: PageContext,
+  form: URLSearchParams,
+  status: number,
+  text: string,
+): Promise<Outcome> {
+  const again = { ...context, params: { gid: form.get('gid') ?? '' }, query: form, draft: form }
+  return refusedOn(recoveryPage, again, { status, text: `The recovery was not completed. ${text}` })
 }
 
 async function lostShardsOf({ services }: PageContext, gid: Scope): Promise<readonly number[]> {

@@ -79,7 +79,8 @@ async function look(): Promise<void> {
 function submit(page: string, confirm: string, { cookie, csrf } = session) {
   const [, action, gid, terms] =
     /action="(\/recovery\/\w+)".*?name="gid" value="(\w+)".*?name="terms" value="(\w+)"/s.exec(page)
-  return rig.post(action, { csrf, gid, terms, confirm, reason: 'fire' }, { cookie })
+  const [, formId] = /name="formId" value="(.*?)"/.exec(page.slice(page.indexOf(action)))
+  return rig.post(action, { csrf, formId, gid, terms, confirm, reason: 'fire' }, { cookie })
 }
 
 test('the page of a healthy group links to the recovery page, which offers nothing', async () => {
@@ -100,10 +101,15 @@ test('the shardmasters are rebuilt only by an admin who typed the words under th
   assert.is((await submit(page, 'recover shardmasters', writer)).status, 403)
   assert.is((await submit(page, 'yes')).status, 400)
   plan = { ...PLAN, absent: [1, 2] }
-  assert.is((await submit(page, 'recover shardmasters')).status, 409)
+  const changed = await submit(page, 'recover shardmasters')
+  assert.is(changed.status, 409)
+  const again = await changed.text()
+  assert.match(again, /has changed since the preview.*name="reason" value="fire"/s)
   assert.equal(calls, [])
   plan = PLAN
-  assert.match(await (await submit(page, 'recover shardmasters')).text(), 'at configuration 2000')
+  const fresh = await html('/groups/0/recovery')
+  for (const response of await Promise.all([1, 2].map(() => submit(fresh, 'recover shardmasters'))))
+    assert.match(await response.text(), 'at configuration 2000')
   assert.equal(calls, [[[2], 'fire']])
 })
 
