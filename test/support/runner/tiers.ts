@@ -79,6 +79,7 @@ export const CI: readonly string[] = [
   'test/dashboard/changes-browser.test.ts',
   'test/dashboard/clients.test.ts',
   'test/ops/monitoring/health/applications.test.ts',
+  'test/dashboard/forms.test.ts',
   'test/dashboard/guide.test.ts',
   'test/dashboard/head.test.ts',
   'test/dashboard/healthy-week.test.ts',
@@ -292,6 +293,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
   imports: ['test/etcd/large-import.test.ts'],
   observers: [
     'test/cluster/machines/planned-work.test.ts',
+    'test/cluster/observers/double-clicks.test.ts',
     'test/cluster/observers/lost-majority.test.ts',
     'test/cluster/observers/survival.test.ts',
   ],
