@@ -4,6 +4,7 @@
 
 import { assert } from '../base/assert.ts'
 import type { ReplicaStatus } from '../base/status.ts'
+import { PlannedRestart } from '../process/crash-streak.ts'
 import { describe, type Lifecycle, type Running } from '../process/lifecycle.ts'
 import { isTransient } from '../process/transient.ts'
 import { NodeRun, type StartNode } from './node-run.ts'
@@ -148,7 +149,8 @@ export class NodeKeeper<Node extends Running> implements Running {
   }
 
   private onFailure(error: unknown): void {
-    this.process.log('error', 'restarting after a fatal error', { error: describe(error) })
+    const why = error instanceof PlannedRestart ? 'on purpose' : 'after a fatal error'
+    this.process.log('error', `restarting ${why}`, { error: describe(error) })
     this.restartLater(error)
   }
 

@@ -68,3 +68,5 @@ export type HostMessage =
   | { readonly type: 'apiSocket' }
   /** A replica has failed or refused to start, and will be started again. */
   | { readonly type: 'failure'; readonly gid: number; readonly obstacle: Obstacle | null }
+  /** A replica starts again on purpose, as after a forced recovery. */
+  | { readonly type: 'restart'; readonly gid: number }

@@ -156,8 +156,10 @@ export class Hosts {
       if (socket === undefined) void this.options.apiStandIn?.drop()
       else this.options.apiStandIn?.take(socket)
     }
-    if (message.type === 'failure') {
-      replicas.get(message.gid)?.exits.onExit({ isClean: false, obstacle: message.obstacle })
+    if (message.type === 'failure' || message.type === 'restart') {
+      const isClean = message.type === 'restart'
+      const obstacle = isClean ? null : message.obstacle
+      replicas.get(message.gid)?.exits.onExit({ isClean, obstacle })
       this.options.onExit()
     }
     if (message.type !== 'report') return

@@ -1,5 +1,6 @@
 // The replicas of one host process: starts and stops them as the agent's plan says, and reports.
 
+import { PlannedRestart } from '../../../server/process/crash-streak.ts'
 import { describe } from '../../../server/process/lifecycle.ts'
 import type { NodeRun } from '../../../server/runtime/node-run.ts'
 import { ShardkvHost } from '../../../server/runtime/shardkv-host.ts'
@@ -54,7 +55,11 @@ export class ReplicaHost {
   private add(plan: HostedPlan): void {
     const { gid } = plan
     const onFailure = (error: unknown): void =>
-      this.send({ type: 'failure', gid, obstacle: obstacleIn(describe(error)) })
+      this.send(
+        error instanceof PlannedRestart
+          ? { type: 'restart', gid }
+          : { type: 'failure', gid, obstacle: obstacleIn(describe(error)) },
+      )
     this.slots.set(gid, new ReplicaSlot(plan, this.host, onFailure))
   }
 

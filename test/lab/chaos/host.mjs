@@ -9,7 +9,8 @@ import { NodeRun } from '../../../dist/server/runtime/node-run.js'
 async function start(run) {
   let [turn, isPlanted] = [0, false]
   const host = new ReplicaHost(run, ({ type, gid }) => {
-    if (type === 'failure' && !isPlanted) run.onFatal(new Error(`the replica of ${gid} failed`))
+    if (['failure', 'restart'].includes(type) && !isPlanted)
+      run.onFatal(new Error(`the replica of ${gid} failed`))
   })
   process.on('SIGUSR2', () => {
     isPlanted = true

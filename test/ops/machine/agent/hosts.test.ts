@@ -63,6 +63,7 @@ test('two crashes, refusals, clean exits and failures of one replica split nothi
   for (const exit of [CRASH, CRASH, { ...CRASH, isRefusal: true }, { ...CRASH, isClean: true }])
     onExit(exit)
   onMessage({ type: 'failure', gid: 2, obstacle: 'io' })
+  onMessage({ type: 'restart', gid: 1 })
   assert.equal(boot(), { host0: [1, 2] })
   const seen = replicas.map(({ exits }) => `${exits.uncleanExits} ${exits.obstacle}`)
   assert.equal(seen, ['3 null', '4 io'])

@@ -11,6 +11,7 @@ import { freePorts } from '../../../../ops/machine/local/ports.ts'
 import { InvariantError } from '../../../../server/base/assert.ts'
 import { COPY_FILE } from '../../../../server/http/tokens/accepted-tokens.ts'
 import { isLocked } from '../../../../server/node/identity-lock.ts'
+import { PlannedRestart } from '../../../../server/process/crash-streak.ts'
 import { NodeRun } from '../../../../server/runtime/node-run.ts'
 import { PEER_TOKEN, TOKEN, until } from '../../../support/cluster/cluster.ts'
 import { InProcessNode } from '../../../support/cluster/in-process-node.ts'
@@ -88,6 +89,17 @@ test('a failed assertion, in a step or a status, restarts and counts only its re
   assert.equal(failures(), Array(2).fill({ type: 'failure', gid: 2, obstacle: null }))
   assert.equal([runOf(1), runOf(3)], neighbours)
   assert.equal(await Promise.all([1, 2, 3].map(crashesOf)), [0, 2, 0])
+})
+
+test('a restart on purpose is reported as no failure', async () => {
+  const before = failures().length
+  keeperOf(2).run.onFatal(new PlannedRestart('a recovery'))
+  await until('it runs again', () => keeperOf(2).node !== null)
+  assert.equal(
+    messages.filter(({ type }) => type === 'restart'),
+    [{ type: 'restart', gid: 2 }],
+  )
+  assert.is(failures().length, before)
 })
 
 test('a replica that leaves the plan is reported until it has unlocked its directory', async () => {
