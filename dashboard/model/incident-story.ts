@@ -2,7 +2,12 @@
 // Each line rests on a list of events, which the incident's page can show in full.
 
 import { namesText } from '../../ops/monitoring/alerts/findings/explanations.ts'
-import { type EventKind, endOf, type TimelineEvent } from '../recorder/event-log.ts'
+import {
+  type EventKind,
+  endOf,
+  isControllerNote,
+  type TimelineEvent,
+} from '../recorder/event-log.ts'
 import { time } from '../views/format.ts'
 import { durationText, gidsOf, groupsText } from './downtime.ts'
 import { type Incident, isFault, isOfClient, QUIET_MS } from './incidents.ts'
@@ -48,7 +53,9 @@ export function evidenceOf(incident: Incident, events: readonly TimelineEvent[])
     cause: causes,
     changes: changes.filter(one => one.at < at).reverse(),
     done: changes.filter(one => one.at >= at && one.at <= end + SKEW_MS).sort(firstBy(isOrdered)),
-    ending: troubles.filter(one => endOf(one) > end + SKEW_MS).sort(findingsFirst),
+    ending: [...new Set([...troubles, ...causes])]
+      .filter(one => endOf(one) > end + SKEW_MS)
+      .sort(findingsFirst),
     logged: logged.sort(firstBy(one => one.level === 'bad')),
   }
 }
@@ -117,7 +124,13 @@ function causesIn(
   )
   // A finding that follows an outage describes what is left of it.
   const findings = early.filter(one => one.kind === 'finding' && (harm !== 'outage' || one.at < at))
-  return [...findings, ...early.filter(({ kind }) => kind !== 'finding')]
+  const nodes = early.filter(({ kind }) => kind !== 'finding')
+  // The finding on one silent machine says that all groups serve, and its nodes say the rest.
+  const isOutdated = ({ condition }: TimelineEvent): boolean =>
+    harm === 'outage' && nodes.length > 0 && condition === 'ShardglassMachineSilent'
+  const [first, ...others] = [...findings.filter(one => !isOutdated(one)), ...nodes]
+  // After the first fault comes the last, which has often turned it into harm.
+  return first === undefined ? [] : [first, ...others.sort((one, other) => other.at - one.at)]
 }
 
 /** The warnings about clients, and the changes in their traffic, that began with the harm. */
@@ -154,21 +167,32 @@ function timeText({ at, endedAt }: Incident, now: number): string {
   return `From ${time(at)} to ${time(endedAt)} UTC, for ${duration}.`
 }
 
-function endingText({ endedAt, harms }: Incident, { done, ending }: Evidence): string {
+function endingText({ endedAt, harms }: Incident, { cause, done, ending }: Evidence): string {
   if (endedAt === null) return 'It has not ended.'
   if (harms.some(one => one.isCutOff && one.endedAt === endedAt))
     return 'Recording stopped, so it may have lasted longer.'
   const [last] = done
     .filter(({ at }) => at >= endedAt - QUIET_MS && at <= endedAt)
     .sort((one, other) => firstBy(isOrdered)(one, other) || other.at - one.at)
-  const how =
+  // A node's silence also ends when it restarts, or when its group gives it up.
+  const isChanged = done.some(one => one.kind === 'membership' || one.at >= endedAt - SKEW_MS)
+  const returned = isChanged ? [] : namesReturnedAt(endedAt, cause)
+  const after =
     last === undefined ? 'It ended without a recorded change.' : `It ended after this: ${last.text}`
+  const how = returned.length > 0 ? `It ended when ${namesText(returned)} responded again.` : after
   return ending.length === 0 ? how : `${how} This lasted longer: ${summaryOf(ending)}`
 }
 
+/** The text of a node's event begins with its name. */
+function namesReturnedAt(at: number, events: readonly TimelineEvent[]): readonly string[] {
+  return events
+    .filter(one => one.kind === 'node' && !one.isCutOff && Math.abs(endOf(one) - at) <= SKEW_MS)
+    .flatMap(({ text }) => text.split(' ', 1))
+}
+
 /** A state, such as shards in transit, only follows from a change. */
-function isChange({ kind, endedAt }: TimelineEvent): boolean {
-  return CHANGES.includes(kind) && endedAt === undefined
+function isChange(event: TimelineEvent): boolean {
+  return CHANGES.includes(event.kind) && event.endedAt === undefined && !isControllerNote(event)
 }
 
 /** Whether the change is a configuration or names its actor, unlike the steps that follow from it. */

@@ -32,6 +32,7 @@ export type MachineSummary = {
 type Condition = Pick<MachineSummary, 'level' | 'state' | 'isHealthy'>
 
 const WAITING: Condition = { level: 'warn', state: 'waits with an empty volume' }
+const MAINTENANCE: Condition = { level: 'note', state: 'drained, and down' }
 /** Without the shardmasters, nothing tells whether its agent still runs. */
 const NO_RESPONSE: Condition = { level: 'bad', state: 'no replica responds' }
 
@@ -52,8 +53,10 @@ export function machineSummaries(
     const record = records.get(name)
     const replicas = hosted.get(name) ?? []
     const isReporting = record !== undefined && !isSilent(record)
+    const isDrained = record !== undefined && record.drainedUntil > reader.view.at
     const condition =
       (reader.health.waiting.some(one => one.name === name) ? WAITING : null) ??
+      (isDrained && replicas.some(({ state }) => state === 'down') ? MAINTENANCE : null) ??
       (isOutdated && isReporting && isAllDown(replicas) ? NO_RESPONSE : null) ??
       outageOf(replicas, name === ownMachine || isReporting) ??
       blameOf(replicas, findings) ??

@@ -32,7 +32,10 @@ export function headlineOf(
 ): Headline {
   const machines = fleet.machines.filter(({ state }) => state !== 'retired')
   const silent = machines.filter(isSilent)
-  const absent = absences(silent, withLiveReplicas)
+  const isPlanned = silent.length > 0 && silent.every(({ drainedUntil }) => drainedUntil > at)
+  const absent = isPlanned
+    ? silent.map(({ name }) => `Machine ${name} is drained, and down for maintenance`)
+    : absences(silent, withLiveReplicas)
   const line = (level: Level, ...texts: readonly string[]): Headline => ({
     level,
     text: texts.map(sentence).join(' '),
@@ -51,7 +54,9 @@ export function headlineOf(
   const applicants = fleet.applicants.filter(({ id }) => !retired.includes(id))
   if (applicants[0] !== undefined)
     return line('warn', `Machine ${applicants[0].name} is not admitted. ${firstOf(applicants)}`)
-  const isRepair = fleet.work.some(({ purpose }) => purpose === 'repair')
+  const isRepair = fleet.work.some(
+    ({ purpose, state }) => purpose === 'repair' && !(isPlanned && state === 'waiting'),
+  )
   const [running, waiting] = [work('running'), work('waiting')]
   const level = isRepair ? 'warn' : 'note'
   if (running !== null) return line(level, ...absent, `The controller is at work. ${running}`)
@@ -59,7 +64,11 @@ export function headlineOf(
   const weak = groups.filter(one => one.isMember && one.voting < one.places.filter(Boolean).length)
   if (weak.length > 0) {
     const names = namesOf(weak.map(({ gid }) => (gid === 0 ? 'the shardmasters' : `group ${gid}`)))
-    return line('warn', `Not all replicas of ${names} respond and vote`, ...absent)
+    return line(
+      isPlanned ? 'note' : 'warn',
+      `Not all replicas of ${names} respond and vote`,
+      ...absent,
+    )
   }
   const troubled = machines.flatMap(one => {
     const [trouble] = troublesOf(one, fleet, at)

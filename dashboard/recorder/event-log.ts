@@ -73,6 +73,11 @@ export const EVENT = z.object({
 export type TimelineEvent = Readonly<z.infer<typeof EVENT>>
 export type EventKind = TimelineEvent['kind']
 
+/** Whether it is the controller's reason for doing nothing, which is advice and no change. */
+export function isControllerNote({ kind, level }: TimelineEvent): boolean {
+  return kind === 'machine' && level === 'warn'
+}
+
 const EVENTS_MAX = 50_000
 /** The longest time for which `amend` defers a write. */
 const AMENDMENT_MS = 300_000

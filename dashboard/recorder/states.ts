@@ -35,7 +35,7 @@ export function unresponsiveNodes({ view, fleet, names }: ClusterReader): readon
     const isExpected = fleet.view !== null && isPlanned(process, fleet.view, view.at)
     const level = isExpected ? 'note' : 'warn'
     const text = isExpected
-      ? `${name} was down for planned work.`
+      ? `${name} went down for planned work.`
       : `${name} (last seen as ${ROLES[role] ?? 'replica'} of ${theGroup(gid)}) did not respond: ${error}.`
     const href = `/groups/${gid}`
     return [{ key: `node/${url}`, kind: 'node', level, text, href, gids: [gid], node: url }]

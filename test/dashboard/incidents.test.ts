@@ -301,6 +301,25 @@ test('a lost majority is told from its outage, and not from the findings after t
   assert.not.match(page, /is admitted|kv2-m4|cron|Start m2/)
 })
 
+test("an outage that ends with a thaw says so, and takes the controller's advice for no change", async () => {
+  const silent = (from, to, name) =>
+    eventAt(from, to, `${name} did not respond.`, { kind: 'node', gids: [1] })
+  const rig = withEvents([
+    silent(78, 190, 'kv1-m3'),
+    silent(79, 190, 'shardmaster-m3'),
+    eventAt(85, 99, 'Machine m3 is unreachable; all groups serve.', SILENT),
+    silent(98, 156, 'kv1-m4'),
+    failedProbes(100, 155),
+    change(110, 'Two machines are unreachable: run shardctl machine decommission.', {
+      level: 'warn',
+    }),
+  ])
+  const { story } = await json(rig, `/incidents/${START + 100_000}.json`)
+  assert.is(story.cause, 'kv1-m3 did not respond. kv1-m4 did not respond. And 1 more.')
+  assert.is(story.done, 'No change was recorded while it lasted.')
+  assert.match(story.ending, /^It ended when kv1-m4 responded again\. This lasted longer: .*kv1-m3/)
+})
+
 test('a lost majority of machines is headed by the groups that did not serve', async () => {
   const { deployment, rig } = await deployed()
   for (const name of ['m2', 'm3']) deployment.kill(name)
@@ -308,6 +327,16 @@ test('a lost majority of machines is headed by the groups that did not serve', a
   const { verdict, incidents } = await json(rig, '/overview.json')
   assert.is(verdict.findings[0].condition, 'MinorityView')
   assert.match(incidents[0].text, /^Group 1, group 2 and the shardmasters did not serve for/)
+})
+
+test('half of the machines are lost, and the verdict names the one group that stops', async () => {
+  const deployment = new SimulatedDeployment({ machines: 4, groups: 2 })
+  const rig = stopping(deployment.rig)
+  await deployment.run(4)
+  for (const name of ['m3', 'm4']) deployment.kill(name)
+  await deployment.run(3)
+  const { verdict } = await json(rig, '/overview.json')
+  assert.match(verdict.findings[0].text, /^No quorum on this side.* It stops group 2\.$/)
 })
 
 test('an outage has its own title while a warning is open, and leads Recent events', async () => {
@@ -331,7 +360,7 @@ test('each incident has the title and the time of its gravest harm', () => {
     [brief, []],
     [[{ ...failedProbes(0, 10), level: 'warn' }], []],
     [[eventAt(0, null, 'It expires.', { condition: 'ShardglassCertificateExpiring' })], []],
-    [[eventAt(0, 600, 'kv1 was down for planned work.', { kind: 'node', level: 'note' })], []],
+    [[eventAt(0, 600, 'kv1 went down for planned work.', { kind: 'node', level: 'note' })], []],
     [[failedProbes(0, 58), ...brief], ['outage 0-58 Group 1 did not serve for 58 s.']],
     [
       [failedProbes(0, 30), eventAt(5, 35, 'No quorum.', quorum), failedProbes(90, 100)],
@@ -436,7 +465,11 @@ test('a drained machine that is down is a note, until its drain ends', async () 
   ])
   const { events, incidents } = await json(rig, '/timeline.json')
   assert.equal([incidents, events.filter(({ level }) => level !== 'note')], [[], []])
-  assert.ok(events.some(({ text }) => text === 'kv1-m2 was down for planned work.'))
+  assert.ok(events.some(({ text }) => text === 'kv1-m2 went down for planned work.'))
+  const { headline, summaries } = await json(rig, '/machines.json')
+  assert.is(headline.level, 'note')
+  assert.match(headline.text, 'Machine m2 is drained, and down')
+  assert.equal([summaries[1].level, summaries[1].state], ['note', 'drained, and down'])
   await deployment.run(25)
   assert.match((await json(rig, '/overview.json')).incidents[0].text, 'Machine m2 is unreachable')
 })

@@ -10,7 +10,7 @@ import { groupsBy } from '../../../server/base/group-by.ts'
 import { tenantUrl } from '../../model/tenant-reader.ts'
 import { around, linkTo } from '../../model/time-range.ts'
 import type { State } from '../episodes.ts'
-import type { TimelineEvent } from '../event-log.ts'
+import { isControllerNote, type TimelineEvent } from '../event-log.ts'
 import type { Sample } from '../sample.ts'
 import { type Change, Detector, PAST_MS_MIN, type Reading } from './detector.ts'
 import { MEASURES, readingsOf, type Series } from './measures.ts'
@@ -122,6 +122,7 @@ export class ChangeReport {
     const causes = events(since - TOGETHER_MS, since + TOGETHER_MS)
       .filter(({ at, kind }) => Math.abs(at - since) <= TOGETHER_MS && !EFFECTS.includes(kind))
       .filter(({ kind, level, isResolved }) => kind !== 'log' || (level === 'bad' && !isResolved))
+      .filter(one => !isControllerNote(one))
       .sort((one, other) => Math.abs(one.at - since) - Math.abs(other.at - since))
       .map(({ text }) => text)
     const shown = [...new Set(causes)].slice(0, SHOWN.events)

@@ -156,7 +156,7 @@ function withDoubt(
   if (2 * reached.length > machines.size || !verdict.findings.some(lacksQuorum)) return verdict
   const doubt = unknown({
     condition: MINORITY,
-    text: doubtText(reached, [...machines.difference(heard)].sort()),
+    text: doubtText(reached, [...machines.difference(heard)].sort()) + scopeText(verdict, scraped),
     action:
       'Check the network from here, and run shardctl health on another machine. If the others are down, start them, except any that a recovery has given up; the runbook says what to do if that is impossible.',
     nodes: scraped.filter(isMute).map(({ url }) => url),
@@ -178,6 +178,16 @@ function doubtText(reached: readonly string[], silent: readonly string[]): strin
   return reached.length === 1
     ? `${names} responds. This machine reaches no other; it may be the one cut off.`
     : `${names} respond. They may be the ones cut off.`
+}
+
+/** Names the groups without a quorum, if others still have theirs on this side. */
+function scopeText({ findings }: Verdict, scraped: readonly Scraped[]): string {
+  const lacking = findings
+    .flatMap(one => [one, ...one.symptoms])
+    .filter(({ condition }) => NO_QUORUM.includes(condition))
+  const gids = [...new Set(lacking.flatMap(({ gid }) => gid ?? []))].sort((a, b) => a - b)
+  if (gids.length === 0 || scraped.every(({ gid }) => gid === null || gids.includes(gid))) return ''
+  return ` It stops ${namesText(gids.map(gid => (gid === 0 ? 'the shardmasters' : `group ${gid}`)))}.`
 }
 
 function withoutAdvice({ recovery: _, ...finding }: Finding): Finding {
