@@ -72,7 +72,7 @@ export function inUtc(query: URLSearchParams, zone: TimeZone, now: number): URLS
 
 /**
  * When the zone's clocks show `wall`, in µs. Of a repeated time it takes the first occurrence after
- * `start`, and without a date it may take that of the next day.
+ * `start`. Without a date it may lie ahead, up to half a day after `start`: more is a swapped range.
  */
 function instantAfter(
   start: number,
@@ -84,7 +84,8 @@ function instantAfter(
     instantsOf({ ...wall, zone: 'local' }, end, zone.name)
   const past = before(nowMicros)
   const coming = wall.date === '' ? before(nowMicros + DAY) : []
-  return [...past, ...coming].find(micros => micros > start) ?? past[0]
+  const near = coming.filter(micros => micros - start <= DAY / 2)
+  return [...past, ...near].find(micros => micros > start) ?? past[0]
 }
 
 /** Whether a field is an age such as `1h`, so that it moves with the present. */

@@ -128,7 +128,7 @@ function DeletePage(props: {
   return (
     <div class="key-task">
       <h1>{TITLE}</h1>
-      {problem === null ? null : <Notice level="bad">{visible(problem)}</Notice>}
+      {problem === null ? null : <Notice level="error">{visible(problem)}</Notice>}
       {preview === null ? (
         <PrefixForm target={model} draft={problem === null ? undefined : draft} />
       ) : (
@@ -299,7 +299,7 @@ function BrokenOff({ target, round }: RoundProps) {
   return (
     <div class="key-task">
       <h1>{TITLE}</h1>
-      <Notice level="bad">
+      <Notice level="error">
         <p>
           The delete of <KeyName name={target.prefix} /> did not finish.{' '}
           <b>{isUnknown ? uncertain : certain}</b>

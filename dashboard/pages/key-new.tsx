@@ -79,7 +79,7 @@ function NewKey(props: {
   return (
     <div class="key-task">
       <h1>{TITLE}</h1>
-      {problem === null ? null : <Notice level="bad">{problem}</Notice>}
+      {problem === null ? null : <Notice level="error">{problem}</Notice>}
       <form class="panel stack" method="post" action="/keys/new">
         <Csrf session={session} />
         <HiddenFields fields={keyFields(model.prefix, 'prefix')} />

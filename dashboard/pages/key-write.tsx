@@ -116,7 +116,7 @@ async function showRejection(
   { text, status, draft }: Rejection,
 ): Promise<Outcome> {
   const model = key === null ? EMPTY_MODEL : await loadKey(context, key)
-  const notice = { level: 'bad', text } as const
+  const notice = { level: 'error', text } as const
   const body = <Keys model={{ ...model, notice, draft }} session={context.session} />
   return { type: 'show', status, section: 'keys', title: 'Keys', body }
 }

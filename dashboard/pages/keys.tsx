@@ -57,7 +57,7 @@ type KeysModel = {
   /** The slot that wrote the value, if the history or this dashboard knows it. */
   readonly written: Pick<KeyLocation, 'group' | 'slot'> | null
   /** The result of the submitted form. */
-  readonly notice: { readonly level: 'ok' | 'warn' | 'bad'; readonly text: string } | null
+  readonly notice: { readonly level: 'ok' | 'error'; readonly text: string } | null
   /** A rejected form, so that the user need not type it again. */
   readonly draft: URLSearchParams | null
   /** The key list, shown while no key is selected. */
@@ -78,7 +78,7 @@ export const keysPage = page<KeysModel>({
     const form: ValueForm = query.get('as') === 'hex' ? 'hex' : 'text'
     const key = keyOf(query)
     if (key !== null && typeof key !== 'string')
-      return { ...EMPTY_MODEL, form, notice: { level: 'bad', text: key.problem }, draft: query }
+      return { ...EMPTY_MODEL, form, notice: { level: 'error', text: key.problem }, draft: query }
     const notice = noticeOf(query)
     if (key === null) return { ...EMPTY_MODEL, form, notice, list: await loadList(context) }
     return {
@@ -94,7 +94,7 @@ export const keysPage = page<KeysModel>({
     key,
     history,
     list,
-    problem: notice?.level === 'bad' ? notice.text : null,
+    problem: notice?.level === 'error' ? notice.text : null,
     found:
       found === null
         ? null
@@ -261,7 +261,7 @@ function ValuePanel({ model }: KeyProps) {
       {found.isAbsent ? <p>Key not found.</p> : null}
       {model.history === null ? null : <LastWrite history={model.history} />}
       {found.problem !== null && !found.isAbsent ? (
-        <Notice level="bad">{visible(found.problem)}</Notice>
+        <Notice level="error">{visible(found.problem)}</Notice>
       ) : null}
       {lock === null ? null : <LockFacts lock={lock} />}
       {found.value === null || isBareLock ? null : (

@@ -280,7 +280,7 @@ function Keyspace({ model, context }: { readonly model: Model; readonly context:
         </a>
       </div>
       {query.has('did') ? <Notice level="ok">Reverted.</Notice> : null}
-      {problem === null ? null : <Notice level="bad">{visible(problem)}</Notice>}
+      {problem === null ? null : <Notice level="error">{visible(problem)}</Notice>}
       {keyspaces === null ? null : <KeyspaceTable keyspaces={keyspaces} />}
       {folder === null ? null : (
         <KeyspaceList name={name} prefix={prefix} folder={folder} sums={sums} query={query} />

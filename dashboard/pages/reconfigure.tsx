@@ -330,7 +330,7 @@ function NoPlan({
   return (
     <>
       <h1>{isUnknown ? 'The outcome is unknown' : 'This cannot be planned'}</h1>
-      <Notice level="bad">{visible(problem)}</Notice>
+      <Notice level="error">{visible(problem)}</Notice>
       <p>
         {isUnknown ? <a href="/configs">Check the configurations</a> : 'Nothing was changed.'}{' '}
         <a class="back" href="/reconfigure">

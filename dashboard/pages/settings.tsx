@@ -111,7 +111,7 @@ function Settings({ model, context, created, problem, draft }: SettingsProps) {
   return (
     <>
       <h1>Settings</h1>
-      {problem === undefined ? null : <Notice level="bad">{visible(problem)}</Notice>}
+      {problem === undefined ? null : <Notice level="error">{visible(problem)}</Notice>}
       {created === undefined ? null : <NewToken {...created} />}
       <div class="halves token-panels">
         <TokenPanel model={model} session={session} query={query} />

@@ -240,7 +240,7 @@ function Tenants(props: { readonly model: Model; readonly context: PageContext }
           </Offer>
         )}
       </div>
-      {problem !== undefined && <Notice level="bad">{visible(problem)}</Notice>}
+      {problem !== undefined && <Notice level="error">{visible(problem)}</Notice>}
       {login !== undefined && (
         <Notice level="ok">
           <p>{`The password of ${login.user} is shown only once. etcdctl takes it like this:`}</p>
@@ -271,7 +271,7 @@ function Tenants(props: { readonly model: Model; readonly context: PageContext }
       ) : (
         <>
           {typeof tenant.settings === 'string' && (
-            <Notice level="bad">{visible(tenant.settings)}</Notice>
+            <Notice level="error">{visible(tenant.settings)}</Notice>
           )}
           <Panel title="Calls" note={RECENT}>
             {tenant.total && <TenantTable tenants={[tenant.total]} />}

@@ -41,7 +41,7 @@ export async function refusedOn(
   const model = await loadPage(page, context)
   const body = (
     <>
-      <Notice level="bad">{visible(text)}</Notice>
+      <Notice level="error">{visible(text)}</Notice>
       {model instanceof Missing ? null : model.view(context, name => model.part(name, context))}
     </>
   )

@@ -189,10 +189,13 @@ const LEVEL_WORDS: Readonly<Record<Level, string>> = {
   bad: 'Critical',
 }
 
-export function Notice(props: { readonly level: Level; readonly children?: Child }) {
+/** An `error` is that of one request, such as a typo. `bad` is for the state of the cluster. */
+export function Notice(props: { readonly level: Level | 'error'; readonly children?: Child }) {
+  const level = props.level === 'error' ? 'bad' : props.level
+  const word = props.level === 'error' ? 'Error' : LEVEL_WORDS[level]
   return (
-    <div class={`notice ${props.level}`} role={props.level === 'bad' ? 'alert' : 'status'}>
-      <b class="mark">{LEVEL_WORDS[props.level]}</b> <div>{props.children}</div>
+    <div class={`notice ${level}`} role={level === 'bad' ? 'alert' : 'status'}>
+      <b class="mark">{word}</b> <div>{props.children}</div>
     </div>
   )
 }

@@ -11,9 +11,13 @@ export function toneOf(node: NodeView): string {
 
 export function stateText(node: NodeView, at: number): string {
   if (!isResponding(node)) {
-    const since = node.seenAt === null ? 'never seen' : `last seen ${ago(node.seenAt, at)}`
-    return `${node.error ?? 'not polled yet'}, ${since}`
+    return `${node.error ?? 'not polled yet'}, ${seenText(node.seenAt, at)}`
   }
   const ready = node.status?.isReady === true ? '' : ', not ready'
   return `${node.status?.role === 'stranger' ? 'learner' : node.status?.role}${ready}`
+}
+
+/** A standby polls only when it is visited, so the other dashboard may have seen the node later. */
+export function seenText(seenAt: number | null, at: number): string {
+  return `${seenAt === null ? 'never seen' : `last seen ${ago(seenAt, at)}`} by this dashboard`
 }

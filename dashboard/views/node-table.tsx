@@ -5,10 +5,11 @@ import type { NodeFigures } from '../../ops/monitoring/health/monitor.ts'
 import type { GroupView } from '../model/groups.ts'
 import { conditionLabel } from '../model/node-ranking.ts'
 import type { NodeRow } from '../model/node-rows.ts'
-import { ago, bytes, hostOf, micros, plural, seconds, whole } from './format.ts'
+import { bytes, hostOf, micros, plural, seconds, whole } from './format.ts'
 import { GroupLabel, ReplicaDots } from './group-table.tsx'
 import { visible } from './html.ts'
 import { Table } from './layout.tsx'
+import { seenText } from './node-state.ts'
 
 type Figure = NodeFigures['fsyncP99']
 
@@ -175,9 +176,7 @@ function State({ row, at }: { readonly row: NodeRow; readonly at: number }) {
   return (
     <td class="state">
       {role === null ? (
-        <span class="bad">
-          {visible(`${error}, ${seenAt === null ? 'never seen' : `last seen ${ago(seenAt, at)}`}`)}
-        </span>
+        <span class="bad">{visible(`${error}, ${seenText(seenAt, at)}`)}</span>
       ) : (
         visible(`${role === 'stranger' ? 'learner' : role}${isReady ? '' : ', not ready'}`)
       )}

@@ -33,7 +33,7 @@ export function PreviewView(props: Props) {
       <h1>{`${undone === undefined ? 'Plan' : `Undo configuration ${undone}`}: ${changeText(wish)}`}</h1>
       {notice === undefined ? null : <Notice level="warn">{notice}</Notice>}
       {obstacles.length === 0 ? null : (
-        <Notice level="bad">
+        <Notice level="error">
           <p>This plan cannot be applied:</p>
           <ul>
             {obstacles.map(text => (

@@ -53,7 +53,7 @@ export function TokenPanel({ model, session, query }: PanelProps) {
       {tokensError === null ? (
         <Tokens model={model} session={session} query={query} />
       ) : (
-        <Notice level="bad">{visible(`The tokens cannot be listed: ${tokensError}`)}</Notice>
+        <Notice level="error">{visible(`The tokens cannot be listed: ${tokensError}`)}</Notice>
       )}
     </Panel>
   )

@@ -258,7 +258,7 @@ test('a key that expires says so, and keeps its TTL when its value is edited', a
   await rig.post('/keys', { ...edited, ttl: '' }, { cookie })
   assert.equal(lives, ['3541.5 s', null])
   const wrong = await rig.post('/keys', { ...edited, ttl: 'soon' }, { cookie })
-  assert.match(await wrong.text(), /The TTL must be seconds/)
+  assert.match(await wrong.text(), /Error<\/b> <div>The TTL must be seconds/)
   const hashed = await rig.post('/keys', { ...edited, op: 'puthash' }, { cookie })
   assert.match(await hashed.text(), /PutHash takes no TTL/)
   const kept = await rig.post('/keys', { ...edited, keepTtl: 'true' }, { cookie })

@@ -117,7 +117,10 @@ test('a dead group comes before a slow disk, without the figures that it last re
     found.map(({ id }) => id),
     ['node-2-0', 'node-2-1', 'node-2-2', 'node-1-1'],
   )
-  assert.match(found[0].text, /not reachable, last seen 50 s ago quorum lost.* (– ){7}0\.1\.0/)
+  assert.match(
+    found[0].text,
+    /not reachable, last seen 50 s ago by this dashboard quorum lost.* (– ){7}0\.1\.0/,
+  )
   assert.match(found[2].text, 'never seen')
 })
 

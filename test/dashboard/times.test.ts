@@ -69,6 +69,11 @@ test('a typed time is in the viewer’s zone, unless it is an age or names its o
       ['11pm', '00:10'],
       ['2026-07-01 21:00:00', '2026-07-01 22:10:00'],
     ],
+    // A swapped range stays one, and is refused.
+    [
+      ['00:15', '00:10'],
+      ['2026-07-01 22:15:00', '2026-07-01 22:10:00'],
+    ],
     [
       ['2026-01-10', '2h'],
       ['2026-01-09 23:00:00', '2h'],
