@@ -142,7 +142,8 @@ prepare(test, async () => {
     declared.cells = cells[index].map(cell => failureOf(cell, declared.check))
     return Promise.all(declared.cells)
   }
-  // Amid the others, its mock could be late enough for a resend, which no refusal has caused.
+  // Amid the others, a mock could be late enough for a resend, which no refusal has caused. It also
+  // accepts only one connection per turn, so it could not fill a pool within a call's deadline.
   for (const [index, one] of rows.entries()) if (one.setting.isPrompt) await start(one, index)
   for (const [index, one] of rows.entries()) if (!one.setting.isPrompt) void start(one, index)
 })
@@ -161,7 +162,7 @@ for (const [slowness, behaviour, setting] of [
   ],
   ['stalls', stalls, { wasQuick: true, each: 5 }],
   ['stalls at three addresses', stalls, { wasQuick: true, addresses: 3, each: 5 }],
-  ['is late for more calls than a pool holds', late, { callers: 300, each: 1 }],
+  ['is late for more calls than a pool holds', late, { callers: 300, each: 1, isPrompt: true }],
 ]) {
   const { callers = CALLERS, each = 3 } = setting
   row(
