@@ -7,7 +7,9 @@
 
 import type { Alert } from '../alerts/alert.ts'
 import { ALERTS } from '../alerts/alert-rules.ts'
+import { ERRORS } from '../alerts/inhibitions.ts'
 import { RECORDINGS } from '../alerts/recording-rules.ts'
+import { EXCESS_ERRORS } from '../alerts/rules/service.ts'
 import { Engine, type Query, type Snapshot } from '../promql/engine.ts'
 import { type Series, signatureOf } from '../promql/series.ts'
 
@@ -32,6 +34,8 @@ export type Condition = Match & {
 
 type Rules = readonly (readonly [Alert, Query])[]
 
+type Recent = { readonly rules: Rules; readonly errors: Query; readonly since: number }
+
 const RECORDED = new Map(RECORDINGS.map(({ record, expr }) => [record, expr]))
 
 export class Conditions {
@@ -40,7 +44,7 @@ export class Conditions {
   /** The same rules over the last two scrapes only; null once every probation is over. */
   private momentary: Rules | null = rulesOf(new Engine(RECORDED, 0))
   /** The LINGERING rules evaluated over the last minute only; null while none of them matches. */
-  private recent: { readonly rules: Rules; readonly since: number } | null = null
+  private recent: Recent | null = null
   private holding = new Map<string, Condition>()
   private scrapes = 0
 
@@ -80,14 +84,25 @@ export class Conditions {
       return conditions
     }
     const { at } = snapshot
-    this.recent ??= { rules: rulesOf(new Engine(RECORDED, RECENT_MS), LINGERING), since: at }
+    this.recent ??= recentSince(at)
     const ongoing = new Set(matchesOf(this.recent.rules, snapshot).map(({ key }) => key))
+    const [errors] = this.recent.errors(snapshot)
     if (at - this.recent.since < RECENT_MS) return conditions
-    return conditions.map(one => ({
-      ...one,
-      hasEnded: !!one.alert.lingers && !ongoing.has(one.key),
-    }))
+    const isOfErrors = ({ alert }: Match): boolean => !!alert.lingers && ERRORS.includes(alert.name)
+    const hasErrors = errors && conditions.some(one => isOfErrors(one) && ongoing.has(one.key))
+    return conditions.flatMap(one => {
+      const hasEnded = !!one.alert.lingers && !ongoing.has(one.key)
+      if (!isOfErrors(one)) return { ...one, hasEnded }
+      // These rules measure one thing, so they end together, and have the last minute's share.
+      if (!hasErrors) return { ...one, hasEnded: true }
+      return hasEnded ? [] : { ...one, series: { ...one.series, value: errors.value } }
+    })
   }
+}
+
+function recentSince(since: number): Recent {
+  const engine = new Engine(RECORDED, RECENT_MS)
+  return { rules: rulesOf(engine, LINGERING), errors: engine.compile(EXCESS_ERRORS), since }
 }
 
 function rulesOf(engine: Engine, alerts = FINDINGS): Rules {

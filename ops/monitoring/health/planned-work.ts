@@ -39,7 +39,8 @@ export function withPlannedWork(
     one.impact === 'none' ? (noteFor(one, { fleet, scraped, now: verdict.at }) ?? one) : one,
   )
   const distinct = new Map(ranked.map(one => [one.key, one])).values()
-  const headline = 'All groups are serving during planned work.'
+  const isAtWork = ranked.some(({ condition }) => [MAINTENANCE, REPLICA_CHANGE].includes(condition))
+  const headline = `All groups are serving${isAtWork ? ' during planned work' : ''}.`
   return verdictOf(verdict.at, [...distinct, ...verdict.notes], headline)
 }
 
@@ -54,7 +55,7 @@ type Scene = { readonly fleet: Fleet; readonly scraped: readonly Scraped[]; read
 function noteFor(finding: Finding, { fleet, scraped, now }: Scene): Finding | null {
   const { condition, since } = finding
   if (condition === 'ShardglassLeaderFlapping' && hasMovedLeaders(fleet, now))
-    return { ...finding, level: 'note', action: 'A drain or a decommission has moved leaders.' }
+    return { ...finding, level: 'note', action: 'A recent drain or decommission may explain that.' }
   const nodes = [finding, ...finding.symptoms].flatMap(one => one.nodes)
   const processes = scraped.filter(({ url }) => nodes.includes(url))
   const [first] = processes

@@ -26,6 +26,9 @@ function budgetBurn(factor: number, long: string, short: string): string {
   return `${over(long)} and ${over(short)}`
 }
 
+/** The share of failed requests, if it is above the budget. Longer windows average this one. */
+export const EXCESS_ERRORS = `cluster:shardglass_request_errors:ratio_rate5m > ${BUDGET}`
+
 const LATENCY_P99 = 'cluster_op:shardglass_request_duration_seconds:p99_rate5m'
 /** Operations whose latency grows with their size. All others have the stricter threshold. */
 const BULK_OPS: readonly RequestOp[] = ['batch', 'list', 'restore']
@@ -77,6 +80,12 @@ export const CLIENT_ALERTS: readonly Alert[] = [
       'Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its requests over three days',
     description: 'That is above the error budget of 0.1 % of requests, and it continues.',
     action: 'Look for a recurring cause, such as elections or nightly load.',
+    // Unlike Prometheus, a dashboard or shardctl knows only the time since its own start.
+    explain: evidence => ({
+      text: evidence.render(
+        'The cluster has failed {{ $value | humanizePercentage }} of its requests since this check began to watch it, over three days at most.',
+      ),
+    }),
     page: '/timeline?view=groups',
     panel: ['overview', 'Error rate'],
   },

@@ -344,6 +344,24 @@ test('a slow moment as observation starts, an election and a move that advances 
   )
 })
 
+test('after an outage, the errors that go on have their own share, and none is called over', () => {
+  const it = new Watched()
+  const totals = { ok: 0, 'no-leader': 0 }
+  const serve = (seconds, failedShare) =>
+    Array.from({ length: seconds / 2 }, () => {
+      totals.ok += 1_000 * (1 - failedShare)
+      totals['no-leader'] += 1_000 * failedShare
+      for (const [code, total] of Object.entries(totals))
+        it.set('kv1a', { [`requests_total{op="put",code="${code}"}`]: total })
+      return it.scrape()
+    }).at(-1)
+  assert.match(verdictText(serve(90, 0.4)), /failed 40 % of its recent requests/)
+  const text = verdictText(serve(80, 0.01))
+  assert.match(text, /^Warning: The cluster failed 1 % of its recent requests/)
+  assert.doesNotMatch(text, /not seen/)
+  assert.match(verdictText(serve(64, 0)), /^Good: .*since this check began to watch it/s)
+})
+
 test('trouble that ended a minute ago is a note while its alert lingers, and can return', () => {
   const it = new Watched()
   it.isBusy = true
