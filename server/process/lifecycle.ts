@@ -9,6 +9,7 @@ import { inspect } from 'node:util'
 import { InvariantError } from '../base/assert.ts'
 import { changedMount } from '../storage/pinned-folder.ts'
 import { every } from './aligned-timer.ts'
+import { PLANNED_EXIT, PlannedRestart } from './crash-streak.ts'
 import { startHeartbeats } from './heartbeat.ts'
 import { createLogs, type Log } from './log.ts'
 import { isTransient } from './transient.ts'
@@ -74,10 +75,14 @@ export async function runProcess(
   const onFatal = (error: unknown): void => {
     const text = describe(error)
     const mount = changedMount()?.message ?? ''
-    always('error', 'exiting after a fatal error', {
-      error: text,
-      ...(!text.includes(mount) && { cause: mount }),
-    })
+    always(
+      'error',
+      error instanceof PlannedRestart ? PLANNED_EXIT : 'exiting after a fatal error',
+      {
+        error: text,
+        ...(!text.includes(mount) && { cause: mount }),
+      },
+    )
     process.exit(EXIT.failed)
   }
   process.on('uncaughtException', onFatal)

@@ -4,6 +4,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { every } from '../../../server/process/aligned-timer.ts'
+import { PLANNED_EXIT } from '../../../server/process/crash-streak.ts'
 import { HEARTBEAT_VARIABLE, lifeSignIn } from '../../../server/process/heartbeat.ts'
 import { Inquiry } from '../../../server/process/inquiry.ts'
 import { describe, EXIT, STOP_MS_MAX } from '../../../server/process/lifecycle.ts'
@@ -164,7 +165,8 @@ export class Child {
     const isRefusal = code === EXIT.refused || code === EXIT.transient
     const hasReason = isRefusal || code === EXIT.failed
     // SIGTERM itself ends a process that has not installed its handler yet.
-    const isClean = code === EXIT.stopped || signal === 'SIGTERM'
+    const isStopped = code === EXIT.stopped || signal === 'SIGTERM'
+    const isClean = isStopped || (code === EXIT.failed && lastLine.includes(PLANNED_EXIT))
     const exit = { isClean, isRefusal, obstacle: hasReason ? obstacleIn(lastLine) : null }
     this.exits.onExit(exit)
     const restartMs = restartDelayMs(code, this.quickExits++)

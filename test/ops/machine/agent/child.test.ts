@@ -79,6 +79,7 @@ test('the last line of a failed process names its obstacle, and a port in use is
     ['EIO: i/o error, fdatasync', 70, 'io', true],
     ['data is on a read-only file system', 75, 'read-only', true],
     ['a slot is decided once', 70, null, true],
+    ['error exiting to restart on purpose', 70, null, false],
     ['an earlier warning about EIO', 137, null, true],
   ]
   for (const [line, code, ...expected] of cases) {
