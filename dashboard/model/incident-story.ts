@@ -47,14 +47,18 @@ export function evidenceOf(incident: Incident, events: readonly TimelineEvent[])
   const logged = meanwhile
     .filter(one => one.kind === 'log' && !one.isResolved && !causes.includes(one))
     .filter(one => one.level === 'bad' || endOf(one) >= at - SKEW_MS)
+    .filter(one => !skips(one, at - SKEW_MS, end + SKEW_MS))
   return {
     harm: harms.toSorted(firstBy(({ kind }) => kind === 'finding')),
     clients: clientsIn(incident, meanwhile),
     cause: causes,
-    changes: changes.filter(one => one.at < at).reverse(),
+    changes: changes
+      .filter(one => one.at < at)
+      .reverse()
+      .sort(firstBy(({ kind }) => kind !== 'token')),
     done: changes.filter(one => one.at >= at && one.at <= end + SKEW_MS).sort(firstBy(isOrdered)),
     ending: [...new Set([...troubles, ...causes])]
-      .filter(one => endOf(one) > end + SKEW_MS)
+      .filter(one => one.at <= end + SKEW_MS && endOf(one) > end + SKEW_MS)
       .sort(findingsFirst),
     logged: logged.sort(firstBy(one => one.level === 'bad')),
   }
@@ -91,6 +95,12 @@ export function summaryOf(events: readonly TimelineEvent[]): string {
   const texts = [...new Set(events.map(({ text }) => text))]
   const more = texts.length - TEXTS_PER_LINE
   return texts.slice(0, TEXTS_PER_LINE).join(' ') + (more > 0 ? ` And ${more} more.` : '')
+}
+
+/** Whether a repeated line was logged before and after a time, and too rarely to fall into it. */
+function skips(line: TimelineEvent, from: number, to: number): boolean {
+  const intervalMs = (endOf(line) - line.at) / Math.max(1, (line.count ?? 1) - 1)
+  return line.at < from && endOf(line) > to && intervalMs > to - from
 }
 
 /** The events around the incident, without those that concern only other groups. Oldest first. */

@@ -119,6 +119,9 @@ function StoryPanel({ at, endedAt, level, text, href, story, counts, now }: Inci
       <p>
         <a href={linkTo('/timeline', around(at, endedAt ?? now))}>
           Charts and all events of this time →
+        </a>{' '}
+        <a href={linkTo('/clients', { ...around(at, endedAt ?? now), by: 'failed' })}>
+          Failures of each client →
         </a>
       </p>
     </Panel>

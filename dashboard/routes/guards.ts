@@ -19,6 +19,7 @@ import {
   safeTarget,
   urlOf,
 } from '../exchange.ts'
+import { linkTo } from '../model/time-range.ts'
 import type { Action } from '../page.ts'
 import type { Env, Request, Site } from './context.ts'
 
@@ -99,7 +100,8 @@ function hostsOf({ ownHosts }: Site): ReadonlySet<string> {
 function loginRequired(site: Site, { req }: Request): Response {
   if (req.path.endsWith('.json')) return json({ error: 'log in first' }, 401)
   const to = safeTarget(openPage(site, req))
-  const login = to === '/' ? '/login' : `/login?to=${encodeURIComponent(to)}`
+  const isUnsent = req.method === 'POST' && req.path !== '/logout'
+  const login = linkTo('/login', { to: to === '/' ? null : to, unsent: isUnsent ? 'form' : null })
   if (!isLive(req.path) && !isInPlace(req.raw)) return redirect(login)
   const anchor = URL.parse(req.header('hx-current-url') ?? '')?.hash ?? ''
   return new Response('', { status: 401, headers: { 'hx-redirect': login + anchor } })

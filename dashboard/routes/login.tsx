@@ -7,6 +7,7 @@ import { FORM_BYTES_MAX, formOf, redirect, safeTarget } from '../exchange.ts'
 import { type Env, type Request, remoteAddressOf, type Site } from './context.ts'
 import { ownForm } from './guards.ts'
 
+const UNSENT = 'Your login had ended, so the form changed nothing. Log in, and fill it in again.'
 const SPENT = 'This link has already been used or belongs to another cluster. Log in with a token.'
 
 /** `/login`: the form, its post, and the one-time link. */
@@ -16,7 +17,8 @@ export function loginRoutes(site: Site): Hono<Env> {
     const code = request.req.query('once')
     // Link previewers send HEAD, which must not use up the one-time code.
     const isFormOnly = code === undefined || request.req.method === 'HEAD'
-    if (isFormOnly) return loginForm(site, request, 200, null)
+    if (isFormOnly)
+      return loginForm(site, request, 200, request.req.query('unsent') ? UNSENT : null)
     const token = site.loginLink?.use(code) ?? null
     if (token === null) return loginForm(site, request, 403, SPENT)
     return openSession(site, request, { token, to: '/' })

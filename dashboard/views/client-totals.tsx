@@ -72,6 +72,9 @@ export function ClientTotalsPanel({ totals, listing, subject }: Props) {
         </p>
       )}
       <Pages listing={listing} field="skip" skip={skip} shown={rows.length} count={count} />
+      <p class="dim">
+        A call that succeeds on a retry is no failure here. The charts of errors count each attempt.
+      </p>
     </Panel>
   )
 }

@@ -58,7 +58,11 @@ test('a visitor without a session gets only the login page, and then the page th
   const referer = 'http://127.0.0.1:4400/keys?key=a'
   for (const action of ACTIONS) {
     const late = await rig.post(filled(action.path), {}, { referer })
-    assert.equal([late.status, late.headers.get('location')], [303, '/login?to=%2Fkeys%3Fkey%3Da'])
+    assert.equal(
+      [late.status, late.headers.get('location')],
+      [303, '/login?to=%2Fkeys%3Fkey%3Da&unsent=form'],
+    )
+    assert.match(await (await rig.get(late.headers.get('location'))).text(), 'form changed nothing')
   }
   const form = { token: TOKEN.reader, to: '/groups/1?a=b' }
   assert.is((await rig.post('/login', form)).headers.get('location'), '/groups/1?a=b')
@@ -76,15 +80,16 @@ test('an ended login returns to the open page, whichever of its requests finds t
   for (const response of [
     await rig.get('/kv/timeline/-/events?from=1h', htmx),
     await rig.get('/kv/reconfigure/plan?op=leave&gid=1', htmx),
-    await rig.post('/kv/reconfigure/apply', {}, htmx),
   ])
     assert.equal([response.status, response.headers.get('hx-redirect')], [401, `${login}#events`])
+  const { status, headers } = await rig.post('/kv/reconfigure/apply', {}, htmx)
+  assert.equal([status, headers.get('hx-redirect')], [401, `${login}&unsent=form#events`])
   const after = async (referer: string) =>
     (await rig.post('/kv/settings/revoke', {}, { referer })).headers.get('location')
-  assert.is(await after(page), login)
+  assert.is(await after(page), `${login}&unsent=form`)
   assert.is(
     await after('http://127.0.0.1:4400/kv/settings/revoke'),
-    '/kv/login?to=%2Fsettings',
+    '/kv/login?to=%2Fsettings&unsent=form',
     'a confirmation has an address that only a post can open',
   )
   const mistyped = await rig.post('/kv/login', { token: 'wrong', to: '/timeline?from=6h' })

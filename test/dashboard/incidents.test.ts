@@ -310,6 +310,9 @@ test("an outage that ends with a thaw says so, and takes the controller's advice
     eventAt(85, 99, 'Machine m3 is unreachable; all groups serve.', SILENT),
     silent(98, 156, 'kv1-m4'),
     failedProbes(100, 155),
+    eventAt(10, 600, 'm4 cannot reach a peer.', { kind: 'log', count: 2 }),
+    eventAt(10, 600, 'm1 is slow.', { kind: 'log', count: 64 }),
+    eventAt(200, 500, 'A new replica has no vote.', SILENT),
     change(110, 'Two machines are unreachable: run shardctl machine decommission.', {
       level: 'warn',
     }),
@@ -317,6 +320,8 @@ test("an outage that ends with a thaw says so, and takes the controller's advice
   const { story } = await json(rig, `/incidents/${START + 100_000}.json`)
   assert.is(story.cause, 'kv1-m3 did not respond. kv1-m4 did not respond. And 1 more.')
   assert.is(story.done, 'No change was recorded while it lasted.')
+  assert.is(story.logged, 'm1 is slow.')
+  assert.not.match(story.ending, 'new replica')
   assert.match(story.ending, /^It ended when kv1-m4 responded again\. This lasted longer: .*kv1-m3/)
 })
 
