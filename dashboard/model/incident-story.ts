@@ -138,9 +138,9 @@ function causesIn(
   // The finding on one silent machine says that all groups serve, and its nodes say the rest.
   const isOutdated = ({ condition }: TimelineEvent): boolean =>
     harm === 'outage' && nodes.length > 0 && condition === 'ShardglassMachineSilent'
-  const [first, ...others] = [...findings.filter(one => !isOutdated(one)), ...nodes]
+  const causes = [...findings.filter(one => !isOutdated(one)), ...nodes]
   // After the first fault comes the last, which has often turned it into harm.
-  return first === undefined ? [] : [first, ...others.sort((one, other) => other.at - one.at)]
+  return [...causes.slice(0, 1), ...causes.slice(1).sort((one, other) => other.at - one.at)]
 }
 
 /** The warnings about clients, and the changes in their traffic, that began with the harm. */

@@ -15,11 +15,6 @@ export const NO_CRASHES: CrashStreak = { count: 0, lastAt: 0 }
 const STREAK_MS = 15 * 60_000
 const FILE = 'crashes.json'
 
-/** Ends a node's run on purpose, as for a forced recovery. Its directory records no crash. */
-export class PlannedRestart extends Error {}
-/** The last line of a process that ends for one. Its exit code is a failure's, so that it is restarted. */
-export const PLANNED_EXIT = 'exiting to restart on purpose'
-
 /** The length of the streak; 0 once it has ended. */
 export function crashCount({ count, lastAt }: CrashStreak, nowMs: number): number {
   return Math.abs(nowMs - lastAt) < STREAK_MS ? count : 0

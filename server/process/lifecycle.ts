@@ -9,9 +9,9 @@ import { inspect } from 'node:util'
 import { InvariantError } from '../base/assert.ts'
 import { changedMount } from '../storage/pinned-folder.ts'
 import { every } from './aligned-timer.ts'
-import { PLANNED_EXIT, PlannedRestart } from './crash-streak.ts'
 import { startHeartbeats } from './heartbeat.ts'
 import { createLogs, type Log } from './log.ts'
+import { PLANNED_EXIT, PlannedRestart } from './planned-restart.ts'
 import { isTransient } from './transient.ts'
 
 /** Exit codes. Supervisors and operators rely on them. */

@@ -4,8 +4,8 @@
 
 import { assert } from '../base/assert.ts'
 import type { ReplicaStatus } from '../base/status.ts'
-import { PlannedRestart } from '../process/crash-streak.ts'
 import { describe, type Lifecycle, type Running } from '../process/lifecycle.ts'
+import { PlannedRestart } from '../process/planned-restart.ts'
 import { isTransient } from '../process/transient.ts'
 import { NodeRun, type StartNode } from './node-run.ts'
 

@@ -9,9 +9,10 @@
 import { randomBytes } from 'node:crypto'
 import { assert } from '../base/assert.ts'
 import type { ReplicaStatus } from '../base/status.ts'
-import { type CrashStreak, PlannedRestart } from '../process/crash-streak.ts'
+import type { CrashStreak } from '../process/crash-streak.ts'
 import type { Lifecycle, Running } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
+import { PlannedRestart } from '../process/planned-restart.ts'
 
 /** Work that a node does in the background while it serves. */
 export type BackgroundTask = { stop(): void }

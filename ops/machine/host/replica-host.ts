@@ -1,7 +1,7 @@
 // The replicas of one host process: starts and stops them as the agent's plan says, and reports.
 
-import { PlannedRestart } from '../../../server/process/crash-streak.ts'
 import { describe } from '../../../server/process/lifecycle.ts'
+import { PlannedRestart } from '../../../server/process/planned-restart.ts'
 import type { NodeRun } from '../../../server/runtime/node-run.ts'
 import { ShardkvHost } from '../../../server/runtime/shardkv-host.ts'
 import { obstacleIn } from '../agent/exits.ts'

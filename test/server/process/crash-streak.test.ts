@@ -8,9 +8,9 @@ import {
   crashCount,
   markInUse,
   NO_CRASHES,
-  PlannedRestart,
   withCrash,
 } from '../../../server/process/crash-streak.ts'
+import { PlannedRestart } from '../../../server/process/planned-restart.ts'
 import { NodeRun } from '../../../server/runtime/node-run.ts'
 
 const test = suite('the count of recent crashes')
