@@ -452,7 +452,7 @@ groups:
         annotations:
           summary: "The controller is paused, so nothing is repaired"
           description: "An operator or a recovery of the shardmasters paused it over an hour ago."
-          action: "Run shardctl repair resume once the maintenance is over."
+          action: "Run shardctl repair resume once the maintenance or the recovery is over."
           panel: "overview: State of the controller"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscontrollerpaused"
       - alert: ShardglassControllerStandstill

@@ -81,9 +81,9 @@ function serviceText({ details, isCritical }: Observation): string {
   const gidsOf = (some: typeof groups) => some.map(({ labels }) => Number(labels.group))
   const stopped = gidsOf(groups.filter(({ labels }) => !ready.has(labels.group)))
   if (stopped.length > 0) return `; ${groupsText(stopped)} cannot serve`
-  // The only critical symptoms of a machine are failed requests.
+  // The only critical symptoms of a machine are failed requests, which count for a minute.
   const state = isCritical
-    ? '; requests fail, though all groups have a quorum'
+    ? '; requests failed in the last minute, though all groups have a quorum'
     : '; all groups serve'
   const weak = gidsOf(groups.filter(({ value }) => value <= 0))
   if (weak.length === 0) return state

@@ -304,7 +304,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: 'The controller is paused, so nothing is repaired',
     description: 'An operator or a recovery of the shardmasters paused it over an hour ago.',
-    action: 'Run shardctl repair resume once the maintenance is over.',
+    action: 'Run shardctl repair resume once the maintenance or the recovery is over.',
     page,
     panel: ['overview', 'State of the controller'],
   },

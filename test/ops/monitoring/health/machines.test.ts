@@ -131,7 +131,7 @@ test('a dead machine that is critical says why, and not that all groups serve', 
   })
   const { headline, status } = verdicts.at(-1)!
   assert.equal(status, 'critical')
-  assert.match(headline, /^Machine m3 is unreachable; requests fail, though all groups have a/)
+  assert.match(headline, /^Machine m3 is unreachable; requests failed in the last minute, though/)
 })
 
 test("the machine of the archive and the shardmasters' leader stays one finding through the election", () => {
