@@ -92,6 +92,12 @@ export const fleetPlanPage = page<PlanModel>({
           <li>{visible(sentence(text))}</li>
         ))}
       </ul>
+      {action.op === 'decommission' && (
+        <p class="dim">
+          The controller chooses each machine anew when a replica's turn comes, and may take
+          another.
+        </p>
+      )}
       {estimate !== null && <JoinCost {...estimate} pauses={pauses} />}
     </Confirmation>
   ),
