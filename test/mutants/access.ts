@@ -579,6 +579,20 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/dashboard/host-batches.test.ts', test: 'reads that could stream or wait' },
   },
   {
+    name: 'form-result-goes-to-another-login',
+    file: 'dashboard/routes/submissions.ts',
+    find: "hash('sha256', ",
+    replace: "hash('sha256', form.get(FORM_ID_FIELD) ?? ",
+    by: { file: 'test/dashboard/forms.test.ts', test: 'neither to another login' },
+  },
+  {
+    name: 'reloaded-form-acts-again',
+    file: 'dashboard/routes/submissions.ts',
+    find: 'if (ended !== undefined) return responseOf(ended)',
+    replace: '',
+    by: { file: 'test/dashboard/forms.test.ts', test: 'with the same content acts again' },
+  },
+  {
     name: 'stream-outlives-its-session',
     file: 'dashboard/live.ts',
     find: '!sessions.isValid(context.session) ||',
