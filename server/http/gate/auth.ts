@@ -6,6 +6,7 @@
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { type Access, Rights } from '../../base/rights.ts'
 import { includesRole, type Role, type TokenRecord } from '../../base/tokens.ts'
+import { type Person, personIn } from '../../credentials/person-token.ts'
 import { AUTH_FAILURE_ADDRESSES_MAX, AUTH_FAILURES_PER_MINUTE } from './bounds.ts'
 import { Meters } from './meters.ts'
 import { type Problem, problem } from './problem.ts'
@@ -18,6 +19,8 @@ export type Grant = {
   readonly role: Role
   /** Null allows all keys. Otherwise only the routes for keys are open. */
   readonly rights: Rights | null
+  /** Set if the dashboard has signed the token for a person (person-token.ts). */
+  readonly isPerson?: true
 }
 
 export interface Auth {
@@ -84,6 +87,11 @@ export function dashboardToken(peerToken: string): string {
   return createHmac('sha256', peerToken).update('shardglass: dashboard reader').digest('base64url')
 }
 
+export function personGrant({ name, role, expiresAt }: Person, nowMs: number): Grant | Problem {
+  if (expiresAt <= nowMs) return unauthorized(`the login of ${name} has expired`)
+  return { name, role, rights: null, isPerson: true }
+}
+
 export function createAuth(options: AuthOptions): Auth {
   const limiter = new FailureLimiter(options.nowMs ?? (() => performance.now()))
   const listeners = new Set<() => void>()
@@ -101,6 +109,9 @@ export function createAuth(options: AuthOptions): Auth {
       // The dashboard's grant is not cached, because it must end when the peer token is replaced.
       if (options.peerTokens().some(peer => hashToken(dashboardToken(peer)) === hash))
         return DASHBOARD_GRANT
+      // Nor is a person's, which also expires.
+      const person = token === null ? null : personIn(token, options.peerTokens())
+      if (person !== null) return personGrant(person, Date.now())
       // A revoked or expired token is not a guess, and a 429 would make its client retry.
       const reason = ended?.get(hash)
       return reason === undefined ? limiter.reject(caller, token === null) : unauthorized(reason)

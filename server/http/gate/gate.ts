@@ -54,8 +54,9 @@ function grantFor(
   }
   const grant = auth.authenticate(exchange)
   if (isProblem(grant)) return grant
-  // The dashboard token derives from the peer token, so it needs the cluster's certificate too.
-  const uncertified = grant === DASHBOARD_GRANT ? peerCertificateProblem(exchange.connection) : null
+  // The dashboard's tokens derive from the peer token, so they need the cluster's certificate too.
+  const isDerived = grant === DASHBOARD_GRANT || grant.isPerson === true
+  const uncertified = isDerived ? peerCertificateProblem(exchange.connection) : null
   if (uncertified !== null) return uncertified
   if (route.scope !== 'key' && grant.rights !== null) {
     return problem('forbidden', 'the token is restricted to a key prefix')

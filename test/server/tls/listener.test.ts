@@ -26,6 +26,7 @@ import {
 import { Clerk } from '../../../server/client/clerk.ts'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { serverNameError, setTlsConnector } from '../../../server/client/connection/connect.ts'
+import { personToken } from '../../../server/credentials/person-token.ts'
 import { failedHandshakes } from '../../../server/http/clients/failed-handshakes.ts'
 import { jsonResponse } from '../../../server/http/route.ts'
 import { Transport } from '../../../server/network/transport.ts'
@@ -170,6 +171,10 @@ test('the peer token counts only with a certificate of the cluster', async () =>
     head('POST /peer/hello'),
     head('GET /v1/members'),
     head('GET /v1/status', dashboardToken(TOKENS.peer)),
+    head(
+      'GET /v1/status',
+      personToken({ name: 'oidc:ann', role: 'reader', expiresAt: 2 ** 50 }, TOKENS.peer),
+    ),
     head('GET /peer/channel', TOKENS.peer, upgrade),
   ]
   await serving((await context()).tls, async port => {
