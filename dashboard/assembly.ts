@@ -18,6 +18,7 @@ import { Assets } from './assets.ts'
 import { Audit } from './auth/audit.ts'
 import { hostsOf } from './auth/gate.ts'
 import type { LoginLink } from './auth/login-link.ts'
+import { SignIn } from './auth/oidc/sign-in.ts'
 import { Sessions } from './auth/session.ts'
 import { ClusterReader, type ClusterSource } from './model/cluster-reader.ts'
 import { Defragmenter } from './model/defragmenter.ts'
@@ -71,7 +72,9 @@ export type AssembledDashboard = {
 export function createDashboard(options: AssemblyOptions): AssembledDashboard {
   const { auth, onFault, nowMs, advertise, shardmasters, nodes, log = () => undefined } = options
   const archive = followArchive(options, log)
-  const sessions = new Sessions(auth, nowMs)
+  const { oidc, peerTokens } = options
+  const personKeys = (): readonly string[] => (oidc && peerTokens ? peerTokens() : [])
+  const sessions = new Sessions(auth, nowMs, personKeys)
   const source = options.source === undefined ? {} : { source: options.source }
   const readerToken = new ReaderToken({
     own: options.ownToken ?? (() => null),
@@ -129,14 +132,17 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
   const pairing =
     partners && new Pairing({ ...services, ...partners, auth, sessions, log, onFault })
   const address = new URL(advertise)
-  const { peerTokens } = options
   const hasArchive = Boolean(options.archive ?? options.servicesFile)
   const receivers: ReceiverOptions =
     peerTokens && hasArchive
       ? { archive, peerTokens, log }
       : { archive: null, peerTokens: () => [''], log }
   const tracer = new ActionTracer({ receivers, reader, name: new URL(ownUrl).host, nowMs, onFault })
+  const signIn =
+    oidc &&
+    new SignIn({ setup: oidc, advertise, personKeys, nodes: () => reader.view.nodes, nowMs, log })
   const app = new Dashboard({
+    signIn: signIn ?? null,
     tracer,
     auth,
     services,

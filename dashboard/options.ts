@@ -17,6 +17,7 @@ import {
 import { checkFlags, flag, readFlags, toggle, type Warn } from '../server/process/flags.ts'
 import { Refusal } from '../server/process/lifecycle.ts'
 import { schemeOf, type TlsOptions } from '../server/tls/tls-flags.ts'
+import { OIDC_FLAGS, type OidcSetup, oidcSetup } from './auth/oidc/settings.ts'
 import type { KnownNode } from './model/cluster-reader.ts'
 
 export type Options = TlsOptions & {
@@ -40,11 +41,12 @@ export type Options = TlsOptions & {
   /** The token for the one-time login link; null disables the link. */
   readonly linkTokenFile: string | null
   readonly linkFile: string
+  readonly oidc: OidcSetup
 }
 
 const optionalUrl = valueKind('an http:// or https:// URL', parseUrl).nullable().default(null)
 
-export const DASHBOARD_FLAGS = {
+const OWN_FLAGS = {
   local: { ...toggle('serve the local cluster; replaces all other flags'), hasVariable: false },
   ...SERVER_FLAGS,
   advertise: flag(
@@ -92,6 +94,8 @@ export const DASHBOARD_FLAGS = {
   ),
 }
 
+export const DASHBOARD_FLAGS = { ...OWN_FLAGS, ...OIDC_FLAGS }
+
 export function dashboardOptions(argv: readonly string[], warn: Warn = console.error): Options {
   const given = readFlags('dashboard', DASHBOARD_FLAGS, argv, warn)
   if (given.has('local')) {
@@ -101,14 +105,19 @@ export function dashboardOptions(argv: readonly string[], warn: Warn = console.e
     }
     return local()
   }
-  const options = checkFlags(DASHBOARD_FLAGS, given)
+  const options = checkFlags(OWN_FLAGS, given)
   if (options.peerUrl && !(options.cluster && options.servicesFile && options.peerTokenFile))
     throw new Refusal('--peer-url needs --cluster, --services-file and --peer-token-file')
   const advertise =
     options.advertise ??
     options.peerUrl ??
     new URL(`${schemeOf(options)}://${formatHostPort(options.listen)}`).origin
-  return { ...options, advertise, linkFile: join(options.data, 'login.link') }
+  return {
+    ...options,
+    advertise,
+    linkFile: join(options.data, 'login.link'),
+    oidc: oidcSetup(given),
+  }
 }
 
 function local(): Options {
@@ -131,6 +140,7 @@ function local(): Options {
     readerTokenFile: null,
     linkTokenFile: files.adminToken,
     linkFile: cluster.loginLink,
+    oidc: null,
   }
 }
 

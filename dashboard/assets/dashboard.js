@@ -41,6 +41,8 @@
   // Browsers do not send the URL fragment, so add it to the target of the login's redirect.
   const target = document.querySelector('.login input[name=to]')
   if (target !== null) target.value += location.hash
+  const signIn = document.querySelector('.login a.button')
+  if (signIn !== null) signIn.href += encodeURIComponent(location.hash)
   // Restore the focus after a step control (previous, next, slider) has loaded another page.
   const FOCUS = 'shardglass-focus'
   const focused = sessionStorage.getItem(FOCUS)

@@ -13,7 +13,7 @@ export function hostProblem(host: string | undefined, own: ReadonlySet<string>):
   return 'Unknown host name. Open the dashboard at the address set with --advertise.'
 }
 
-function isLoopback(host: string): boolean {
+export function isLoopback(host: string): boolean {
   return /^(localhost|\[::1\]|127(\.\d{1,3}){3})(:\d{1,5})?$/.test(host)
 }
 

@@ -1,32 +1,55 @@
 // The login form, and the page for a rejected request.
 
 import { FormId } from '../views/layout.tsx'
+import type { SignIn } from './oidc/sign-in.ts'
 
 export function LoginForm({
   problem,
   to,
+  offer,
 }: {
   readonly problem: string | null
   readonly to: string
+  readonly offer: SignIn['offer'] | null
 }) {
+  const canSignIn = offer !== null && 'url' in offer
   return (
     <div class="login">
       <h1>Shardglass</h1>
-      <p>Log in with a cluster token. The dashboard makes its requests with that token.</p>
       {problem === null ? null : (
         <p class="problem" role="alert">
           {problem}
         </p>
       )}
+      {offer !== null && 'problem' in offer && offer.problem !== problem ? (
+        <p class="problem">{offer.problem}</p>
+      ) : null}
+      {canSignIn ? (
+        <p>
+          <a class="button primary" href={`${offer.url}?to=${encodeURIComponent(to)}`}>
+            Sign in at {offer.provider}
+          </a>
+        </p>
+      ) : null}
+      <p>
+        {canSignIn ? 'Or log' : 'Log'} in with a cluster token. The dashboard makes its requests
+        with that token.
+      </p>
       <form method="post" action="/login">
         <FormId />
         <input type="hidden" name="to" value={to} />
         <input type="text" name="username" value="token" autocomplete="username" hidden />
         <label>
           Token
-          <input type="password" name="token" autocomplete="current-password" required autofocus />
+          <input
+            type="password"
+            name="token"
+            autocomplete="current-password"
+            required
+            autofocus={!canSignIn}
+          />
         </label>
-        <button class="primary" type="submit">
+        <button class={canSignIn ? undefined : 'primary'} type="submit">
           Log in
         </button>
       </form>

@@ -7,8 +7,10 @@ const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
 
+type Purpose = 'key' | 'csrf' | 'id' | 'state' | `${'nonce' | 'verifier'} ${string}`
+
 /** 256 bits that reveal neither the cookie nor what is derived for another purpose. */
-export function derive(cookie: string, purpose: 'key' | 'csrf' | 'id'): Buffer {
+export function derive(cookie: string, purpose: Purpose): Buffer {
   return createHmac('sha256', cookie).update(`shardglass: login ${purpose}`).digest()
 }
 

@@ -1,5 +1,6 @@
 // Login sessions, kept in memory only. A session holds the user's token: keys are read and changes
 // are made with that token, never with the dashboard's own. Revoking a token ends its sessions.
+// For a person who has signed in at a provider, the dashboard has made that token.
 //
 // Dashboards copy each other's logins, whose tokens are sealed (seal.ts). A cookie without a login
 // opens nothing, so no loss of state can undo a logout.
@@ -7,7 +8,14 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import * as z from 'zod'
 import { jsonOf } from '../../server/base/json.ts'
-import { type Auth, type Grant, type Role, roleProblem } from '../../server/http/gate/auth.ts'
+import { personIn } from '../../server/credentials/person-token.ts'
+import {
+  type Auth,
+  type Grant,
+  personGrant,
+  type Role,
+  roleProblem,
+} from '../../server/http/gate/auth.ts'
 import { Feed } from '../standby/feed.ts'
 import { derive, seal, unseal } from './seal.ts'
 
@@ -44,10 +52,13 @@ export class Sessions {
   readonly logins = new Feed<Login>(SESSION_BOUNDS.count, ({ seenAt }) => seenAt)
   private readonly auth: Auth
   private readonly nowMs: () => number
+  private readonly personKeys: () => readonly string[]
   /** The sessions whose cookie this process has seen, by id, least recently used first. */
   private readonly byId = new Map<string, Session>()
 
-  constructor(auth: Auth, nowMs: () => number) {
+  /** `personKeys`: the peer tokens, while people may sign in. */
+  constructor(auth: Auth, nowMs: () => number, personKeys: () => readonly string[] = () => []) {
+    this.personKeys = personKeys
     this.auth = auth
     this.nowMs = nowMs
   }
@@ -135,6 +146,8 @@ export class Sessions {
   }
 
   private authenticate(token: string): ReturnType<Auth['authenticate']> {
+    const person = personIn(token, this.personKeys())
+    if (person !== null) return personGrant(person, this.nowMs())
     const authorization = `Bearer ${token}`
     return this.auth.authenticate({ authorization, remoteAddress: '', connection: null })
   }

@@ -9,6 +9,7 @@ import type { Assets } from '../assets.ts'
 import type { CookieOptions } from '../auth/cookie.ts'
 import type { Links } from '../auth/links.ts'
 import type { LoginLink } from '../auth/login-link.ts'
+import type { SignIn } from '../auth/oidc/sign-in.ts'
 import type { Session, Sessions } from '../auth/session.ts'
 import type { LiveStreams } from '../live.ts'
 import type { TimeZone } from '../model/time-zone.ts'
@@ -32,6 +33,8 @@ export type DashboardOptions = {
   /** The routes for the cluster's other dashboard, which check their own token. */
   readonly partnerRoutes: Hono | undefined
   readonly loginLink: LoginLink | null
+  /** Null unless OpenID Connect is configured. */
+  readonly signIn: SignIn | null
   readonly tracer: ActionTracer
   /** Receives unexpected errors, which indicate a bug in the dashboard. */
   readonly onFault: (error: unknown) => void

@@ -26,14 +26,14 @@ export const securityHeaders: MiddlewareHandler = secureHeaders({
   originAgentCluster: false,
 })
 
-/** Puts redirects below the base path, and forbids caching unless the route allows it. */
+/** Puts local redirects below the base path, and forbids caching unless the route allows it. */
 export function ownHeaders(base: string): MiddlewareHandler {
   return async (request, next) => {
     await next()
     const { headers } = request.res
     for (const name of ['location', 'hx-redirect']) {
       const to = headers.get(name)
-      if (to !== null) headers.set(name, base + to)
+      if (to?.startsWith('/')) headers.set(name, base + to)
     }
     if (!headers.has('cache-control')) headers.set('cache-control', 'no-store')
   }

@@ -16,6 +16,8 @@ const ENCRYPTION = 'test/ops/procedures/backup/encryption.test.ts'
 const OLDER_CREDENTIALS = 'test/ops/machine/agent/served/older-credentials.test.ts'
 const KEYSPACE_TOKENS = 'test/server/credentials/keyspace-tokens.test.ts'
 const KEYSPACE_COMMANDS = 'test/ops/shardctl/keyspaces.test.ts'
+const PERSON = 'test/server/credentials/person-token.test.ts'
+const SIGN_IN = 'test/dashboard/sign-in-rules.test.ts'
 const GATE = 'test/dashboard/gate.test.ts'
 
 export const ACCESS_MUTANTS: readonly Mutant[] = [
@@ -26,6 +28,57 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     find: 'peerTokens().some(isSignedBy) ? address : null',
     replace: 'address',
     by: { file: 'test/ops/machine/host/api-port.test.ts', test: 'only from a signed header' },
+  },
+
+  // A person has only the name and the role that the provider has vouched for.
+  {
+    name: 'person-token-unsigned',
+    file: 'server/credentials/person-token.ts',
+    find: 'if (!peerTokens.some(isSignedBy)) return null',
+    replace: '',
+    by: { file: PERSON, test: 'no part of it' },
+  },
+  {
+    name: 'person-token-never-expires',
+    file: 'server/http/gate/auth.ts',
+    find: 'if (expiresAt <= nowMs)',
+    replace: 'if (expiresAt <= 0)',
+    by: { file: PERSON, test: 'an expired one' },
+  },
+  {
+    name: 'person-token-without-certificate',
+    file: 'server/http/gate/gate.ts',
+    find: ' || grant.isPerson === true',
+    replace: '',
+    by: { file: LISTENER, test: 'the peer token counts only with a certif' },
+  },
+  {
+    name: 'person-named-like-a-token',
+    file: 'server/credentials/person-token.ts',
+    find: 'NAME_PREFIX + encoded',
+    replace: 'encoded',
+    by: { file: PERSON, test: 'any name fits' },
+  },
+  {
+    name: 'person-in-any-group',
+    file: 'dashboard/auth/oidc/claims.ts',
+    find: 'groups.includes(group)',
+    replace: 'groups.join().includes(group)',
+    by: { file: SIGN_IN, test: 'nobody has a role' },
+  },
+  {
+    name: 'person-with-unverified-address',
+    file: 'dashboard/auth/oidc/claims.ts',
+    find: "String(one.email_verified) === 'true'",
+    replace: 'one.email_verified !== false',
+    by: { file: SIGN_IN, test: 'an e-mail address' },
+  },
+  {
+    name: 'person-callback-without-cookie',
+    file: 'dashboard/routes/login.tsx',
+    find: 'key === null ? null : resumedAttempt(key,',
+    replace: "resumedAttempt(key ?? '',",
+    by: { file: SIGN_IN, test: 'without the cookie' },
   },
 
   // A relay adds no rights, and repeats no write.

@@ -14,7 +14,21 @@ import { ROOT } from './foreman.ts'
  * Variables that only the dashboard reads. They are repeated here because ops/ may not import the
  * dashboard's flags; a test compares the two lists.
  */
-const DASHBOARD_ONLY = ['NODES', 'GRAFANA', 'PEER_URL', 'READER_TOKEN_FILE', 'LINK_TOKEN_FILE']
+const DASHBOARD_ONLY = [
+  'NODES',
+  'GRAFANA',
+  'PEER_URL',
+  'READER_TOKEN_FILE',
+  'LINK_TOKEN_FILE',
+  'OIDC_ISSUER',
+  'OIDC_CLIENT_ID',
+  'OIDC_CLIENT_SECRET_FILE',
+  'OIDC_ROLES',
+  'OIDC_GROUPS_CLAIM',
+  'OIDC_NAME_CLAIM',
+  'OIDC_SCOPES',
+  'OIDC_LOGIN_FOR',
+]
 const WITHOUT_FLAG = ['LOG', 'DIRECT_SOCKETS', 'WATCHDOG', 'MEMORY']
 
 export const PROCESS_VARIABLES: ReadonlySet<string> = new Set([

@@ -1,6 +1,7 @@
 // The reference of flags, from the tables that the programs parse and from shardctl's command tree.
 
 import type { Command, Option } from 'commander'
+import { OIDC_FLAGS } from '../../../dashboard/auth/oidc/settings.ts'
 import { DASHBOARD_FLAGS } from '../../../dashboard/options.ts'
 import { ARCHIVE_FLAGS } from '../../../ops/archive/archive-options.ts'
 import { SERVE_FLAGS } from '../../../ops/machine/agent/served/serve-flags.ts'
@@ -73,6 +74,13 @@ function programBlocks(flags: FlagTable | string): readonly string[] {
   if (typeof flags === 'string') return [flags]
   if (flags === SHARDKV_FLAGS || flags === SHARDMASTER_FLAGS)
     return besides('node', NODE_FLAGS, flags)
+  if (flags === DASHBOARD_FLAGS) {
+    return [
+      ...besides('server', SERVER_FLAGS, without(OIDC_FLAGS, flags)),
+      'Only for a [sign-in with OpenID Connect](../operate/sign-in.md):',
+      flagTable(OIDC_FLAGS),
+    ]
+  }
   return SERVERS.includes(flags) ? besides('server', SERVER_FLAGS, flags) : [flagTable(flags)]
 }
 

@@ -31,10 +31,18 @@ export class DashboardProxy {
   private readonly child: ChildProcess
   private output = ''
 
-  /** `target`: the dashboard's own address, or for nginx the addresses of several machines. */
-  static async start(name: ProxyName, target: Target, givenPort?: number): Promise<DashboardProxy> {
+  /**
+   * `target`: the dashboard's own address, or for nginx the addresses of several machines.
+   * nginx serves only below `path`, and strips it for a single target.
+   */
+  static async start(
+    name: ProxyName,
+    target: Target,
+    givenPort?: number,
+    path = '',
+  ): Promise<DashboardProxy> {
     const port = givenPort ?? (await freePorts(1, { from: 13_000 }))[0]
-    const proxy = new DashboardProxy(name, target, port)
+    const proxy = new DashboardProxy(name, target, port, path)
     try {
       await until(`${name} serves`, () => proxy.isUp())
       return proxy
@@ -44,13 +52,13 @@ export class DashboardProxy {
     }
   }
 
-  private constructor(name: ProxyName, target: Target, port: number) {
-    this.url = `http://127.0.0.1:${port}`
+  private constructor(name: ProxyName, target: Target, port: number, path: string) {
+    this.url = `http://127.0.0.1:${port}${path}`
     this.folder = mkdtempSync(join(tmpdir(), `${name}-`))
     const file = join(this.folder, 'config')
     writeFileSync(
       file,
-      name === 'nginx' ? nginx(this.folder, port, target) : caddy(port, `${target}`),
+      name === 'nginx' ? nginx(this.folder, port, target, path) : caddy(port, `${target}`),
     )
     const args =
       name === 'nginx'
@@ -112,7 +120,7 @@ export async function useThrough(
   }
 }
 
-function nginx(folder: string, port: number, target: Target): string {
+function nginx(folder: string, port: number, target: Target, path: string): string {
   const isOne = typeof target === 'string'
   const servers = [target].flat().map(url => `server ${new URL(url).host};`)
   const balanced = 'https://shardglass; proxy_set_header Host $http_host; proxy_connect_timeout 3s'
@@ -126,8 +134,8 @@ http {
   upstream shardglass { ${servers.join(' ')} }
   server {
     listen 127.0.0.1:${port};
-    location / {
-      proxy_pass ${isOne ? target : balanced};
+    location ${path}/ {
+      proxy_pass ${isOne ? target + (path && '/') : balanced};
     }
   }
 }

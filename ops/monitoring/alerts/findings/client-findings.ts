@@ -153,7 +153,10 @@ export function overShare({ series: { labels } }: Evidence): Explanation {
       action: "Find their address in the machine's connections to the front, and block it.",
     }
   const text = `The ${kind} ${tenant} takes more than its share of ${taken}.`
-  const href = kind === 'token' ? `/clients?token=${tenant}` : `/clients/keyspace?name=${tenant}`
+  const href =
+    kind === 'token'
+      ? `/clients?token=${encodeURIComponent(tenant ?? '')}`
+      : `/clients/keyspace?name=${tenant}`
   if (resource !== 'disk')
     return {
       text,
