@@ -34,6 +34,8 @@ export class IdentityProvider {
   forged: object | null = null
   /** Signs them with a key that is not published. */
   usesForeignKey = false
+  /** The issuer in its metadata, if that is not the true one. */
+  statedIssuer: string | null = null
   /** How many codes it was asked to redeem. */
   redemptions = 0
   readonly held: (() => void)[] = []
@@ -82,6 +84,8 @@ export class IdentityProvider {
     })
     this.provider.use(async (context, next) => {
       await next()
+      if (context.path.includes('/.well-known/'))
+        context.body.issuer = this.statedIssuer ?? this.issuer
       if (context.path !== '/token') return
       this.redemptions += 1
       if (context.body.id_token && (this.forged || this.usesForeignKey))
