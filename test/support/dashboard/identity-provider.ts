@@ -84,7 +84,7 @@ export class IdentityProvider {
     })
     this.provider.use(async (context, next) => {
       await next()
-      if (context.path.includes('/.well-known/'))
+      if (context.path.startsWith('/.well-known/'))
         context.body.issuer = this.statedIssuer ?? this.issuer
       if (context.path !== '/token') return
       this.redemptions += 1
