@@ -6,8 +6,11 @@ import type { FleetAction } from '../../server/client/shardmaster/fleet.ts'
 import { plural } from '../views/format.ts'
 import { wholeParam } from './params.ts'
 
-/** `refoundGroup` belongs to a recovery. */
-export type FormAction = Exclude<FleetAction, { op: 'refoundGroup' }>
+/** `refoundGroup` belongs to a recovery, and the backup's schedule to shardctl. */
+export type FormAction = Exclude<
+  FleetAction,
+  { op: 'refoundGroup' | 'scheduleBackups' | 'pauseBackups' }
+>
 
 /** The fields that `parseAction` reads. */
 export const ACTION_FIELDS = ['op', 'name', 'for', 'gid', 'size', 'to', 'empty'] as const

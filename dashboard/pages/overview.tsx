@@ -1,6 +1,7 @@
 // The overview answers "are clients well?": the verdict, the clients' traffic, and then the machines
 // and groups that serve it.
 
+import { scheduleStatus } from '../../ops/cluster-state/backup-schedule.ts'
 import { type LastBackup, lastBackupOf } from '../../ops/cluster-state/last-backup.ts'
 import type { TopClient } from '../../ops/monitoring/alerts/findings/client-findings.ts'
 import type { Verdict } from '../../ops/monitoring/alerts/findings/verdict.ts'
@@ -173,6 +174,7 @@ export const overview = page<OverviewModel>({
     backup: ({ lastBackup, at }, { services: { reader } }) => (
       <BackupPanel
         last={lastBackup}
+        schedule={scheduleStatus(reader.fleet.view)}
         isUnknown={!hasHeardShardmaster(reader.view.nodes)}
         nowMs={at}
       />

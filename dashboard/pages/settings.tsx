@@ -1,5 +1,6 @@
 // The Settings page: tokens, backup jobs, the support report, and the audit log of changes.
 
+import { scheduleStatus } from '../../ops/cluster-state/backup-schedule.ts'
 import { memoryText } from '../../ops/cluster-state/client-text.ts'
 import { type LastBackup, lastBackupOf } from '../../ops/cluster-state/last-backup.ts'
 import {
@@ -120,6 +121,7 @@ function Settings({ model, context, created, problem, draft }: SettingsProps) {
       <div class="halves">
         <BackupPanel
           last={model.lastBackup}
+          schedule={scheduleStatus(context.services.reader.fleet.view)}
           isUnknown={model.isBackupUnknown}
           nowMs={model.at}
           session={session}

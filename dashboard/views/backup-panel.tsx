@@ -1,5 +1,10 @@
 // How far back the backups reach, and each job with its age, its size and its restore points.
 
+import {
+  type ScheduleStatus,
+  settingsText,
+  stateText,
+} from '../../ops/cluster-state/backup-schedule.ts'
 import type { LastBackup } from '../../ops/cluster-state/last-backup.ts'
 import type { Session } from '../auth/session.ts'
 import { ago, bytes, seconds, time } from './format.ts'
@@ -13,12 +18,13 @@ export const RETIRE_JOB_PATH = '/settings/retire-backup-job'
 /** With an admin's `session`, the panel also retires jobs and says how to restore. */
 export function BackupPanel(props: {
   readonly last: LastBackup | null
+  readonly schedule: ScheduleStatus | null
   /** No shardmaster has responded, so there may be jobs that `last` lacks. */
   readonly isUnknown?: boolean
   readonly nowMs: number
   readonly session?: Session
 }) {
-  const { last, nowMs, session } = props
+  const { last, schedule, nowMs, session } = props
   const jobs = last?.jobs ?? []
   if (last === null && props.isUnknown)
     return (
@@ -28,19 +34,20 @@ export function BackupPanel(props: {
     )
   return (
     <Panel title="Backups" class="backup-jobs">
-      {jobs.length === 0 && (
+      {jobs.length === 0 && schedule === null && (
         <Empty>
           No job is recorded. Make a backup with <code class="command">shardctl backup FILE</code>.
         </Empty>
       )}
       <Reach jobs={jobs} nowMs={nowMs} />
+      {schedule !== null && <Schedule status={schedule} />}
       {jobs.map(job => (
         <div class="upkeep-row">
           <Job job={job} nowMs={nowMs} />
           {session !== undefined && <Retire name={job.name} session={session} />}
         </div>
       ))}
-      {session !== undefined && <Commands hasJobs={jobs.length > 0} />}
+      {session !== undefined && <Commands hasJobs={jobs.length > 0 || schedule !== null} />}
     </Panel>
   )
 }
@@ -56,6 +63,20 @@ function Reach({ jobs, nowMs }: { readonly jobs: readonly BackupJob[]; readonly 
     <p>
       Known restore points reach back <b>{age(oldest)}</b>
       {`. The newest is ${age(newest)} old.`}
+    </p>
+  )
+}
+
+function Schedule({ status }: { readonly status: ScheduleStatus }) {
+  const { schedule, state } = status
+  return (
+    <p class="backup-schedule">
+      Backups to <code>{visible(schedule.url)}</code>{' '}
+      <span class={state === 'failing' || state === 'paused' ? 'warn' : ''}>
+        {visible(stateText(status))}
+      </span>
+      <br />
+      <span class="dim">{settingsText(schedule)}</span>
     </p>
   )
 }
@@ -94,8 +115,10 @@ function Commands({ hasJobs }: { readonly hasJobs: boolean }) {
     </p>
   ) : (
     <p class="dim">
-      To restore to any moment, keep <code class="command">shardctl backup --follow DIR</code>{' '}
-      running on a machine outside the cluster.
+      To restore to any moment, run{' '}
+      <code class="command">shardctl backup schedule s3://BUCKET/PATH</code>, or keep{' '}
+      <code class="command">shardctl backup --follow DIR</code> running on a machine outside the
+      cluster.
     </p>
   )
 }

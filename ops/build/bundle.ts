@@ -16,6 +16,7 @@ const PROGRAMS = [
   'ops/start-host',
   'ops/start-archive',
   'ops/start-front',
+  'ops/start-backup',
   'ops/start',
   'ops/start-dev',
   'ops/start-welcome',

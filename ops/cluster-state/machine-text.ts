@@ -69,6 +69,8 @@ export function servicesText(machine: MachineView): string {
   })
   const front = frontText(machine)
   if (front !== null) texts.push(front)
+  const backup = isSilent(machine) ? undefined : machine.last?.backup?.state
+  if (backup === 'starting' || backup === 'running' || backup === 'stalled') texts.push('backup')
   return texts.join(' ') || '-'
 }
 

@@ -12,6 +12,7 @@ import {
 import { flag, object, optional, uint, type ValueOf } from '../../server/base/schema.ts'
 import { defragFields, diskFields, snapshotFields, statusFields } from '../../server/base/status.ts'
 import { shardkvStatusFields } from '../../server/shardkv/status.ts'
+import { backupPlan } from '../../server/shardmaster/fleet/backup-schedule.ts'
 import { lastBackup } from '../../server/shardmaster/last-backup.ts'
 
 export { keysOf } from '../../server/shardkv/inventory.ts'
@@ -36,6 +37,7 @@ const status = object({
     recovery: optional(shardkvStatusFields.recovery),
     shardCount: orNull(uint),
     lastBackup: optional(lastBackup),
+    backupPlan: optional(backupPlan),
   }),
 })
 

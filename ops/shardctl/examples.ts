@@ -24,6 +24,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   move: ['move 17 3 --wait', 'move 3,5-7 2 --pin'],
   plan: ['plan leave 2', 'plan balance --by bytes'],
   backup: [
+    'backup schedule s3://BUCKET/prod --keep 30d --encrypt-to age1…',
     'backup nightly.backup',
     'backup nightly.backup --encrypt-to age1… --job nightly',
     'backup --follow backups --keep 30d',

@@ -160,6 +160,8 @@ export type Rules = {
   readonly joinsRowReports: boolean
   /** A token may have permissions, and the shardmasters keep limits (tenant-limits.ts). */
   readonly hasPermissions: boolean
+  /** The cluster runs a continuous backup by itself (shardmaster/fleet/backup-schedule.ts). */
+  readonly schedulesBackups: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -228,6 +230,7 @@ const VERSION_0 = {
   defersRenewals: false,
   joinsRowReports: false,
   hasPermissions: false,
+  schedulesBackups: false,
 } as const
 
 const VERSION_1 = {
@@ -310,6 +313,7 @@ const VERSION_7 = {
   defersRenewals: true,
   joinsRowReports: true,
   hasPermissions: true,
+  schedulesBackups: true,
 } as const
 
 /**

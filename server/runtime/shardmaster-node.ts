@@ -86,6 +86,7 @@ export async function startShardmaster(
           sessions: () => machine.status().sessions,
           isTrial: isTrialCluster(cluster),
           lastBackup: () => machine.status().lastBackup,
+          backupPlan: () => machine.status().backupPlan,
           balancer: () => machine.balancerView(systemClock.now()),
           fleet: () => machine.fleetView({ micros: nowMicros(), wallMs: Date.now() }),
           events,

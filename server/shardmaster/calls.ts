@@ -18,9 +18,9 @@ import {
 import type { RequestId } from '../replica/session.ts'
 import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
 import { config, gid, pendingHandoffs, servers, words } from './config/schema.ts'
-import { NO_GROWTH_YET } from './fleet/limits.ts'
+import { NO_GROWTH_YET, NO_SCHEDULE_YET } from './fleet/limits.ts'
 import { machineReport, orders, verification } from './fleet/report.ts'
-import { actionResult, fleetAction } from './fleet/step.ts'
+import { actionResult, fleetAction, isBackupAction } from './fleet/step.ts'
 import { fleetView } from './fleet/view.ts'
 import { backupExtent, JOB_NAME_CHARS_MAX } from './last-backup.ts'
 import { addresses } from './message.ts'
@@ -38,9 +38,11 @@ export const leader = nullable(uint)
 export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> = {
   // Reject a request locally if the leader is of an older release, which would not respond.
   refusalAt: (version, request) => {
-    const isGrowth = request.type === 'fleetAction' && request.action.op === 'grow'
-    if (version >= 7 || !isGrowth) return null
-    return { type: 'refused', kind: 'conflict', detail: NO_GROWTH_YET, latest: 0 }
+    if (version >= 7 || request.type !== 'fleetAction') return null
+    const isGrowth = request.action.op === 'grow'
+    if (!isGrowth && !isBackupAction(request.action)) return null
+    const detail = isGrowth ? NO_GROWTH_YET : NO_SCHEDULE_YET
+    return { type: 'refused', kind: 'conflict', detail, latest: 0 }
   },
   request: union<ShardmasterRequest, 'type'>('type', {
     change: variant({ change, actor: words, reason: words, ifConfig: nullable(uint), session }),

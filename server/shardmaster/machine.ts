@@ -375,6 +375,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       ...(latest?.epoch && { epoch: latest.epoch }),
       sessions: this.state.sessionCount,
       ...(this.state.lastBackup && { lastBackup: this.state.lastBackup }),
+      ...(this.state.fleet.settings.backup && { backupPlan: this.state.fleet.settings.backup }),
       isDataMissing: this.rebuild.problem !== null,
       problem: this.rebuild.problem,
       ...this.subscribers.counts,

@@ -23,6 +23,7 @@ import { digestOf } from './config/digest.ts'
 import { ConfigHistory } from './config/history.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { applyChosenSize, applyFleetCommand, applyRebuild } from './fleet/apply.ts'
+import { SCHEDULED_JOB } from './fleet/backup-schedule.ts'
 import { FleetState } from './fleet/state.ts'
 import { assertSuccessor } from './invariants.ts'
 import {
@@ -92,6 +93,7 @@ export class ShardmasterState {
         return this.changeTokens(command.action, context)
       case 'fleet': {
         const detail = applyFleetCommand(command.command, this.forFleet(context))
+        this.retireUnscheduled(context)
         if (detail === null) return null
         return { type: 'refused', kind: 'conflict', detail, latest: this.history.latestNum }
       }
@@ -120,12 +122,22 @@ export class ShardmasterState {
 
   private reportJob(report: JobReport, context: ApplyContext): ShardmasterReply {
     const { wallMs, rules } = context.applied
-    const detail = applyJobReport(context.transaction, report, {
-      wallMs,
-      jobsMax: rules.backupJobsMax,
-    })
+    // The last cut of a removed schedule must not bring its job back, which would then be overdue.
+    const detail =
+      report.job === SCHEDULED_JOB && this.fleet.settings.backup === null
+        ? `the job "${SCHEDULED_JOB}" belongs to shardctl backup schedule, which was removed`
+        : applyJobReport(context.transaction, report, { wallMs, jobsMax: rules.backupJobsMax })
     if (detail === null) return this.backupRecorded(context)
     return { type: 'refused', kind: 'bad-request', detail, latest: this.history.latest?.num ?? 0 }
+  }
+
+  /** Stops expecting backups of a schedule that was removed. */
+  private retireUnscheduled({ transaction, applied }: ApplyContext): void {
+    if (this.fleet.settings.backup !== null) return
+    if (!this.lastBackup?.jobs.some(({ name }) => name === SCHEDULED_JOB)) return
+    const limits = { wallMs: applied.wallMs, jobsMax: applied.rules.backupJobsMax }
+    applyJobReport(transaction, { job: SCHEDULED_JOB, alertAfterMs: null }, limits)
+    this.lastBackup = readLastBackup(transaction)
   }
 
   private backupRecorded({ transaction, applied }: ApplyContext): ShardmasterReply {

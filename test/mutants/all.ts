@@ -1,6 +1,7 @@
 // All planted bugs. Each breaks an invariant of ARCHITECTURE.md, a timeout or an access check.
 
 import { ACCESS_MUTANTS } from './access.ts'
+import { BACKUP_SCHEDULE_MUTANTS } from './backup-schedule.ts'
 import { BALANCER_MUTANTS } from './balancer.ts'
 import { CATCH_UP_MUTANTS } from './catch-up.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
@@ -45,6 +46,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...LOCK_MUTANTS,
   ...MACHINES_MUTANTS,
   ...GROWTH_MUTANTS,
+  ...BACKUP_SCHEDULE_MUTANTS,
   ...RELOCATION_MUTANTS,
   ...ROLLBACK_MUTANTS,
   ...FOUNDING_MUTANTS,

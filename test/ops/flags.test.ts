@@ -240,6 +240,7 @@ test('M is minutes in every duration of shardctl, but alone it is refused for a 
   assert.ok(durations.some(({ label }) => label === 'trace slow --since'))
   assert.deepEqual(refusing('30M'), [
     'backup --keep',
+    'backup schedule --keep',
     'keyspace create --retention',
     'keyspace set --retention',
   ])

@@ -21,6 +21,7 @@ import {
 } from '../../../server/shardmaster/fleet/agent-move.ts'
 import {
   type AgentState,
+  backupOrdersOf,
   buildReport,
   isCurrent,
   type MachinePlan,
@@ -211,6 +212,8 @@ export class Agent {
       if (this.isStopping) return
       this.accept(outcome)
       void this.checkReach()
+      const { isConfirmed } = this
+      void this.children.backup.follow({ ...backupOrdersOf(this.options.file.state), isConfirmed })
       const peers = () => probedPeers(this.options.machine.host, this.groups)
       void this.probes.tick(performance.now(), peers)
       if (this.failures.size > 0 || this.inputsOf(this.options.file.state) !== this.settledOn) {
@@ -270,6 +273,7 @@ export class Agent {
       ...{ name, host, basePort, zone, isFilled, version, ...space },
       ...this.children.takeReport(),
       ...(this.wantsFront && { front: this.children.frontState }),
+      ...(this.children.backup.standing && { backup: this.children.backup.standing }),
       ...this.readiness.report(),
       ...(this.options.hasStaleCredentials?.() && { hasStaleCredentials: true }),
       ...(this.diskProbe.isStalled && { isDiskStalled: true }),

@@ -30,6 +30,7 @@ import {
 import type { TlsContext } from '../../../server/tls/tls-context.ts'
 import { ROOT } from '../local/foreman.ts'
 import type { ApiStandIn } from './api-stand-in.ts'
+import { BackupRunner, type BackupTask } from './backup-runner.ts'
 import { Child, type ChildOptions } from './child.ts'
 import { replicaName } from './directories.ts'
 import type { MachineFile } from './folder.ts'
@@ -40,6 +41,7 @@ import { Hosts } from './hosts.ts'
 import {
   argumentsOf,
   frontProgram,
+  knownShardmasters,
   listenAddress,
   missesPeer,
   type Program,
@@ -76,6 +78,7 @@ const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::
 export class Children {
   /** The replica id of the shardmasters' leader, by the word of this machine's shardmaster. */
   shardmasterLeader: number | null = null
+  readonly backup = new BackupRunner((task, onExit) => this.startBackup(task, onExit))
   private readonly options: ChildrenOptions
   private readonly connections: Connections
   /** By gid. */
@@ -268,6 +271,7 @@ export class Children {
     this.hosts.reload()
     this.shardmaster?.reload()
     this.front?.reload()
+    this.backup.reload()
     for (const child of this.services.values()) child.reload()
   }
 
@@ -281,8 +285,8 @@ export class Children {
   /** Resolves when all processes have ended. */
   async stop(): Promise<void> {
     this.isStopping = true
-    // The front's last calls may need this machine's replicas.
-    await this.front?.stop()
+    // The front's last calls and the backup's last cut may need this machine's replicas.
+    await Promise.all([this.front?.stop(), this.backup.stop()])
     // The hosts keep their plan: they stop their replicas once the API port's clients have left.
     const replicas = Promise.all([this.hosts.close(), this.shardmaster?.stop()])
     await Promise.race([replicas, sleep(SERVICES_STAY_MS, null, { ref: false })])
@@ -305,6 +309,13 @@ export class Children {
     return this.spawn({ name, command, ...handlers }, this.heaps.host, {
       UV_THREADPOOL_SIZE: `${HOST_THREADS}`,
     })
+  }
+
+  private startBackup(task: BackupTask, onExit: () => void): Child {
+    const files = ['ops/node.sh', 'dist/ops/start-backup.js'].map(file => join(ROOT, file))
+    const shardmasters = knownShardmasters(this.options.surroundings())
+    const command = () => ['/bin/sh', ...files, JSON.stringify({ ...task, shardmasters })]
+    return this.spawn({ name: 'backup', command, onExit }, this.heaps.other)
   }
 
   private start(name: string, program: (surroundings: Surroundings) => Program): Child {

@@ -133,7 +133,7 @@ function commonFlags(machine: MachineFile, listener: Listener, name: string): Pr
   }
 }
 
-function knownShardmasters({ machine, shardmasters }: Surroundings): string {
+export function knownShardmasters({ machine, shardmasters }: Surroundings): string {
   const known = shardmasters.filter(Boolean)
   return (known.length > 0 ? known : machine.seeds).join()
 }

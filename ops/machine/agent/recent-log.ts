@@ -71,7 +71,7 @@ export class RecentLog {
 
   private keep(line: Line): void {
     const now = this.nowMs()
-    const text = line.text.slice(0, TEXT_CHARS_MAX).replace(PRIVATE, '…')
+    const text = masked(line.text.slice(0, TEXT_CHARS_MAX))
     const key = `${line.source} ${text.replace(MEASUREMENT, '#')}`
     const known = this.entries.get(key)?.line
     const position = ++this.position
@@ -95,6 +95,11 @@ export class RecentLog {
 
 /** That of this process. It outlasts a start in place, whose reason it holds. */
 export const recentLog = new RecentLog(Date.now)
+
+/** The text without whatever an error may have quoted. */
+export function masked(text: string): string {
+  return text.replace(PRIVATE, '…')
+}
 
 function parse(output: string): Line | null {
   const [, source, level, text = ''] = TEXT_LINE.exec(output) ?? []

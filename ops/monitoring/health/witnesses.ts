@@ -5,10 +5,11 @@
 
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import {
-  type ControllerStatus,
+  type FleetView,
   isSilent,
   type MachineView,
 } from '../../../server/shardmaster/fleet/view.ts'
+import { scheduleStatus } from '../../cluster-state/backup-schedule.ts'
 import type { AgentState } from '../../cluster-state/reach/agent-states.ts'
 import type { WaitingMachine } from '../../cluster-state/reach/waiting-machines.ts'
 import { namesText } from '../alerts/findings/explanations.ts'
@@ -20,6 +21,7 @@ import {
   worstOf,
 } from '../alerts/findings/verdict.ts'
 import { machineOf, roleOf, type Scraped } from '../alerts/scrape.ts'
+import { withSchedule } from './backups.ts'
 import { withControllerReasons } from './controller.ts'
 import { type FullCpu, isDueToCpu, processorFinding } from './full-cpus.ts'
 import { type Fleet, withPlannedWork } from './planned-work.ts'
@@ -34,7 +36,7 @@ export type Witnesses = {
   /** As the shardmasters' leader has just listed them; empty without a leader. */
   readonly fleet: readonly MachineView[]
   /** From the same response. */
-  readonly controller: ControllerStatus | null
+  readonly controller: FleetView | null
   /** The latest view of the fleet. Planned work goes on while the shardmasters elect a leader. */
   readonly lastFleet: Fleet | null
   readonly agents: readonly AgentState[]
@@ -48,6 +50,10 @@ const WITNESSES_MIN = 2
 const NO_QUORUM = ['ShardglassQuorumLost', 'ShardglassNoLeader', 'ShardglassDataMissing']
 
 export function corrected(observed: Verdict, witnesses: Witnesses): Verdict {
+  return withSchedule(reconsidered(observed, witnesses), scheduleStatus(witnesses.controller))
+}
+
+function reconsidered(observed: Verdict, witnesses: Witnesses): Verdict {
   const { scraped, fullCpus, fleet, controller, lastFleet, agents, waiting } = witnesses
   const closed = closedMachines(fleet).filter(one => fullCpus.every(cpu => cpu.machine !== one))
   const advised = controller ? withControllerReasons(observed, controller) : observed

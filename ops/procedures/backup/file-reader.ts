@@ -21,6 +21,7 @@ import {
 import { beginsAsBolt } from '../../../server/etcd/snapshot/format.ts'
 import { collectAfter } from '../../../server/process/young-garbage.ts'
 import { identitySchema } from '../../../server/shardmaster/config/identity.ts'
+import { backupSchedule } from '../../../server/shardmaster/fleet/backup-schedule.ts'
 import { plural } from '../../cluster-state/format.ts'
 import { decompressed } from './compression.ts'
 import { decrypted, payloadOf } from './encryption/decrypt.ts'
@@ -83,7 +84,9 @@ const HEADER = object<Header>({
   restoredFrom: optional(text(MESSAGE_TEXT_MAX)),
   keepMs: optional(nullable(uint)),
   recipients: optional(anyList(anyText)),
-  jobs: optional(anyList(object({ name: anyText, alertAfterMs: uint }))),
+  jobs: optional(
+    anyList(object({ name: anyText, alertAfterMs: uint, schedule: optional(backupSchedule) })),
+  ),
   epoch: optional(uint),
 })
 const shardTime = integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)

@@ -3,6 +3,7 @@
 // just like a changed byte.
 
 import { createHash } from 'node:crypto'
+import type { BackupSchedule } from '../../../server/shardmaster/fleet/backup-schedule.ts'
 import type { Origin } from './records.ts'
 
 /** Format 2 may have rows and tokens of keyspaces. Other backups stay readable by older releases. */
@@ -27,7 +28,12 @@ export const CHECKSUM_BYTES = 32
 export const PAYLOAD_BYTES_MAX = 32 * 1024 * 1024
 
 /** A job that the cluster expects a backup from, at least every `alertAfterMs`. */
-export type SavedJob = { readonly name: string; readonly alertAfterMs: number }
+export type SavedJob = {
+  readonly name: string
+  readonly alertAfterMs: number
+  /** Only for the backup that the cluster runs by itself. */
+  readonly schedule?: BackupSchedule
+}
 
 export type Header = Origin & {
   /** A random id, so that no two files have the same checksums. */

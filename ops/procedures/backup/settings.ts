@@ -28,7 +28,7 @@ export function storedKeep(keepMs: number | undefined): number | null {
 }
 
 /** The `--keep` that was chosen for a chain, if its header has one. */
-export function keepMsOf(header: Header | null): number | undefined {
+export function keepMsOf(header: Pick<Header, 'keepMs'> | null): number | undefined {
   const keepMs = header?.keepMs ?? undefined
   return keepMs === 0 ? Number.POSITIVE_INFINITY : keepMs
 }

@@ -3,14 +3,10 @@
 import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { durationOf } from '../../../server/base/duration.ts'
-import { Connections } from '../../../server/client/connection/connections.ts'
 import { exitCodeOfSignal, givenPath, invocation } from '../../../server/process/invocation.ts'
 import { isOutOfRoom } from '../../../server/storage/log/files.ts'
 import { plural } from '../../cluster-state/format.ts'
-import { httpPort } from '../../procedures/backup/capture/http-port.ts'
-import { PAGES_MAX } from '../../procedures/backup/capture/page-reader.ts'
 import { CaptureError } from '../../procedures/backup/capture/port.ts'
-import { ClusterClock } from '../../procedures/backup/cluster-clock.ts'
 import { mixedKeysWarning, recipientsOf } from '../../procedures/backup/encryption/keys.ts'
 import { BackupError } from '../../procedures/backup/frames.ts'
 import { rateOf } from '../../procedures/backup/rate-limit.ts'
@@ -21,7 +17,7 @@ import { givenLocation } from '../../procedures/backup/storage/location.ts'
 import { refuseRemote } from '../local-path.ts'
 import { Progress } from '../progress.ts'
 import { type Session, sayFailure, UsageError } from '../session.ts'
-import { HttpSourceCluster } from './cluster.ts'
+import { openSource } from './cluster.ts'
 import { toFile } from './file.ts'
 import { type Folder, toFolder } from './follow.ts'
 import { type BackupJob, skewText } from './job.ts'
@@ -39,12 +35,10 @@ export type BackupFlags = JobFlags & {
   readonly keep?: string
 }
 
-const SUBCOMMANDS = ['check', 'record', 'jobs', 'retire']
+const SUBCOMMANDS = ['schedule', 'check', 'record', 'jobs', 'retire']
 /** Subcommands of other backup tools, which must not be taken for file names. */
 const GUESSED_COMMANDS = ['list', 'ls', 'status', 'info', 'verify', 'restore', 'prune', 'help']
 const DURATION_MS_MIN = 100
-/** A replica gets this share of `--timeout` before the next one is tried. */
-const SILENCE_SHARE = 0.2
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 /**
  * A second signal within this time is ignored, because wrappers such as npx forward a signal that
@@ -64,32 +58,25 @@ export async function backup(
   const recipients = await givenRecipients(flags)
   const keysWarning = mixedKeysWarning(recipients ?? [])
   if (keysWarning !== null) sayWarning(session, keysWarning)
-  const { shardmasters, token, timeoutMs } = session
-  const connections = new Connections({ perNode: PAGES_MAX })
   const progress = new Progress(session)
   const onWarning = (text: string): void => {
     progress.clear()
     sayWarning(session, text)
   }
-  const clock = new ClusterClock()
-  const cluster = new HttpSourceCluster(session, { connections, clock, onWarning })
+  const { source, clock, close } = openSource(session, onWarning)
   let wasSkewed = false
   const job: BackupJob = {
     session,
     progress,
     ...interruptions(),
     source: {
-      cluster,
+      ...source,
       savedJobs: signal => reporter.savedJobs(signal),
       recipients,
       scanBytesPerSecond,
       allowsLost: flags.allowLost === true,
-      silenceMs: timeoutMs * SILENCE_SHARE,
-      stallMsMax: timeoutMs,
-      portWith: signal => httpPort({ connections, shardmasters, token, clock, signal }),
       onScan: ({ counts, expectedKeys }) =>
         progress.show(`scanned ${counts.scannedKeys} of about ${plural(expectedKeys, 'key')}`),
-      onWarning,
     },
     onFinished(measure, isHousekeepingFailing = false) {
       reporter.report(measure, isHousekeepingFailing)
@@ -116,7 +103,7 @@ export async function backup(
     sayFailure({ code: 'aborted', detail: 'interrupted: no backup was made' }, session.isJson)
     return exitCodeOfSignal(job.interrupted.reason)
   } finally {
-    await Promise.all([connections.close(), cluster.close(), reporter.close()])
+    await Promise.all([close(), reporter.close()])
   }
 }
 
@@ -207,7 +194,7 @@ function folderOf(file: string | undefined, flags: BackupFlags): Folder {
   }
 }
 
-function keepMsIn(text: string): number {
+export function keepMsIn(text: string): number {
   return text === 'forever' ? Number.POSITIVE_INFINITY : msOf(text, '--keep', ', or be forever')
 }
 
@@ -217,7 +204,7 @@ function isDirectory(path: string): boolean | undefined {
 }
 
 /** Parses a duration. The unit is required: `--keep 30` read as seconds would delete backups. */
-function msOf(text: string, flag: string, alternative = ''): number {
+export function msOf(text: string, flag: string, alternative = ''): number {
   const ms = (durationOf(text) ?? 0) / 1000
   if (ms >= DURATION_MS_MIN) return ms
   throw new UsageError(

@@ -3,27 +3,61 @@
 
 import type { TokenList } from '../../../server/base/tokens.ts'
 import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
-import type { Connections } from '../../../server/client/connection/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { noGroup } from '../../../server/client/problem.ts'
 import { tokenExport } from '../../../server/http/tokens/token-docs.ts'
 import { fromJson } from '../../../server/shardmaster/config/schema.ts'
 import { readStatus } from '../../cluster-state/cluster-view.ts'
+import { httpPort } from '../../procedures/backup/capture/http-port.ts'
+import { PAGES_MAX } from '../../procedures/backup/capture/page-reader.ts'
 import { CaptureError } from '../../procedures/backup/capture/port.ts'
-import type { ClusterClock } from '../../procedures/backup/cluster-clock.ts'
+import { ClusterClock } from '../../procedures/backup/cluster-clock.ts'
 import { isStill, originOf } from '../../procedures/backup/origin.ts'
 import type { Origin } from '../../procedures/backup/records.ts'
 import type { Description, SourceCluster } from '../../procedures/backup/source.ts'
 import { AdminCalls, jsonPost } from '../../procedures/restore/admin-calls.ts'
 import type { Session } from '../session.ts'
+import type { BackupJob } from './job.ts'
 
 const REFUSED = [401, 403]
 /** A short timeout comes first, so that one unreachable node costs little. */
 const STATUS_TIMEOUTS_MS = [500, 2_000]
 
+/** A replica gets this share of `--timeout` before the next one is tried. */
+const SILENCE_SHARE = 0.2
+
 type Parts = {
   readonly connections: Connections
   readonly clock: ClusterClock
   readonly onWarning: (text: string) => void
+}
+
+type OpenSource = {
+  readonly source: Pick<
+    BackupJob['source'],
+    'cluster' | 'silenceMs' | 'stallMsMax' | 'portWith' | 'onWarning'
+  >
+  readonly clock: ClusterClock
+  close(): Promise<unknown>
+}
+
+/** How a backup reaches the session's cluster. */
+export function openSource(session: Session, onWarning: Parts['onWarning']): OpenSource {
+  const { shardmasters, token, timeoutMs } = session
+  const connections = new Connections({ perNode: PAGES_MAX })
+  const clock = new ClusterClock()
+  const cluster = new HttpSourceCluster(session, { connections, clock, onWarning })
+  return {
+    source: {
+      cluster,
+      silenceMs: timeoutMs * SILENCE_SHARE,
+      stallMsMax: timeoutMs,
+      portWith: signal => httpPort({ connections, shardmasters, token, clock, signal }),
+      onWarning,
+    },
+    clock,
+    close: () => Promise.all([connections.close(), cluster.close()]),
+  }
 }
 
 export class HttpSourceCluster implements SourceCluster {

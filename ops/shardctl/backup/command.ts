@@ -45,6 +45,7 @@ export function addBackupCommand(program: Command, run: Run): Command {
         return (await import('./backup.ts')).backup(session, target, flags)
       }, withoutCluster),
     )
+  addScheduleCommand(backup, run)
   addJobCommands(withJob(backup), run)
   return backup
 }
@@ -59,6 +60,27 @@ function withoutCluster(
   return import('./directory.ts').then(({ backupDirectory }) =>
     backupDirectory(output, target, { ...flags, dir }),
   )
+}
+
+/** Like `record`, it reads the options of `backup`. */
+function addScheduleCommand(backup: Command, run: Run): void {
+  backup
+    .command('schedule [target]')
+    .description(
+      "let the cluster back itself up continuously to s3://BUCKET/FOLDER, with its machines' AWS_* variables; or pause, resume or remove that. Without an argument, show it. Settings that are not given stay",
+    )
+    .option('--keep <duration>', 'how far back restores can go, or forever (default: 7d)')
+    .option('--encrypt-to <key>', 'encrypt to an age public key, or to those in a file')
+    .option('--no-encrypt', 'end the encryption')
+    .option('--every <duration>', 'time between restore points (default: 5s)')
+    .option('--full-every <duration>', 'time between full backups (default: 24h)')
+    .option('--rate <bytes>', 'scan at most this much per second, such as 20MB')
+    .option('--alert-after <duration>', 'when the next cut is overdue, or never (default: 15min)')
+    .action(
+      run(async (session, target: string | undefined) =>
+        (await import('./schedule.ts')).schedule(session, target, backup.opts<BackupFlags>()),
+      ),
+    )
 }
 
 function addJobCommands(backup: Command, run: Run): void {

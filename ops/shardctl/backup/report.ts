@@ -4,13 +4,17 @@
 import { durationOf } from '../../../server/base/duration.ts'
 import { invocation } from '../../../server/process/invocation.ts'
 import {
+  type BackupSchedule,
+  SCHEDULED_JOB,
+} from '../../../server/shardmaster/fleet/backup-schedule.ts'
+import {
   type BackupExtent,
   type BackupJob,
   JOB_NAME,
   JOB_NAME_RULE,
 } from '../../../server/shardmaster/last-backup.ts'
 import { nodeViews } from '../../cluster-state/cluster-view.ts'
-import { lastBackupOf } from '../../cluster-state/last-backup.ts'
+import { backupPlanOf, lastBackupOf } from '../../cluster-state/last-backup.ts'
 import type { SavedJob } from '../../procedures/backup/frames.ts'
 import { AdminCalls, jsonPost } from '../../procedures/restore/admin-calls.ts'
 import { type Session, sayFailure, UsageError } from '../session.ts'
@@ -40,6 +44,8 @@ export class BackupReporter {
   private readonly flags: JobFlags
   private job: Job | null
   private recorded: readonly BackupJob[] = []
+  private readonly ownSchedule: BackupSchedule | undefined
+  private schedule: BackupSchedule | undefined
   private readonly calls: AdminCalls
   private pending: Promise<void> | null = null
   /** A backup that finished while a report was in flight. */
@@ -47,7 +53,8 @@ export class BackupReporter {
   private isHousekeepingFailing = false
   private isFailing = false
 
-  constructor(session: Session, flags: JobFlags) {
+  /** `ownSchedule` is given by the backup that the cluster runs. */
+  constructor(session: Session, flags: JobFlags, ownSchedule?: BackupSchedule) {
     if (flags.record === false && (flags.job ?? flags.alertAfter) !== undefined) {
       throw new UsageError(
         'with --no-record, give --job and --alert-after to backup record instead',
@@ -55,22 +62,31 @@ export class BackupReporter {
     }
     this.session = session
     this.flags = flags
+    this.ownSchedule = ownSchedule
     this.job = flags.record === false ? null : jobOf(flags)
     this.calls = new AdminCalls(session)
   }
 
   /**
-   * The deadlines that a restore brings back, with this job's. Call it before a backup. If no
-   * shardmaster responds, they are the last ones known.
+   * The deadlines and the schedule that a restore brings back, with this job's. Call it before a
+   * backup. If no shardmaster responds, they are the last ones known.
    */
   async savedJobs(signal: AbortSignal): Promise<readonly SavedJob[]> {
-    this.recorded = await recordedJobs(this.session, signal).catch(() => this.recorded)
+    const views = await shardmasterViews(this.session, signal).catch(() => null)
+    if (views !== null) {
+      this.recorded = lastBackupOf(views)?.jobs ?? []
+      this.schedule = backupPlanOf(views)?.schedule
+    }
     this.job &&= withEarlierDeadline(this.job, this.flags, this.recorded)
     const deadlines = new Map(this.recorded.map(({ name, alertAfterMs }) => [name, alertAfterMs]))
     if (this.job !== null) deadlines.set(this.job.job, this.job.alertAfterMs)
-    return [...deadlines]
+    const jobs = [...deadlines]
       .map(([name, alertAfterMs]) => ({ name, alertAfterMs }))
       .filter(({ alertAfterMs }) => alertAfterMs > 0)
+    const schedule = this.ownSchedule ?? this.schedule
+    if (schedule === undefined) return jobs
+    const scheduled = { name: SCHEDULED_JOB, alertAfterMs: schedule.alertAfterMs, schedule }
+    return [...jobs.filter(({ name }) => name !== SCHEDULED_JOB), scheduled]
   }
 
   report(measure: MeasureExtent, isHousekeepingFailing: boolean): void {
@@ -140,13 +156,19 @@ function threeCutsMs({ every = '0s' }: JobFlags): number {
 
 /** The jobs that the shardmasters know. */
 export async function recordedJobs(
+  session: Pick<Session, 'shardmasters' | 'token'>,
+): Promise<readonly BackupJob[]> {
+  return lastBackupOf(await shardmasterViews(session))?.jobs ?? []
+}
+
+async function shardmasterViews(
   { shardmasters, token }: Pick<Session, 'shardmasters' | 'token'>,
   signal?: AbortSignal,
-): Promise<readonly BackupJob[]> {
+): ReturnType<typeof nodeViews> {
   const { 0: urls = [] } = await shardmasters.members(signal && { signal })
   const views = await nodeViews(urls.filter(Boolean), token)
   if (views.every(({ status }) => status === null)) throw new Error('no shardmaster responds')
-  return lastBackupOf(views)?.jobs ?? []
+  return views
 }
 
 export function jobName(text: string): string {

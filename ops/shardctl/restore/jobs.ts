@@ -14,8 +14,9 @@ import type { Session } from '../session.ts'
  */
 export async function restoreJobs(
   session: Session,
-  saved: readonly SavedJob[],
+  all: readonly SavedJob[],
 ): Promise<readonly string[]> {
+  const saved = all.filter(({ schedule }) => schedule === undefined)
   if (saved.length === 0) return []
   const added: string[] = []
   const calls = new AdminCalls(session)
@@ -32,6 +33,26 @@ export async function restoreJobs(
     await calls.close()
   }
   return added
+}
+
+/**
+ * Resolves to what has become of the backup's schedule; null if it has none. It stays paused and
+ * has no deadline, since this cluster may be a copy beside the original.
+ */
+export async function restoreSchedule(
+  session: Session,
+  saved: readonly SavedJob[],
+): Promise<string | null> {
+  const schedule = saved.find(job => job.schedule)?.schedule
+  if (schedule === undefined) return null
+  try {
+    const action = { op: 'scheduleBackups', schedule, isRestored: true } as const
+    return (await session.shardmasters.changeMachines(action)).effects.join('; ')
+  } catch (error) {
+    const cause = error instanceof Error ? error.message : String(error)
+    sayWarning(session, `the schedule of backups to ${schedule.url} is not restored: ${cause}`)
+    return null
+  }
 }
 
 export function jobsText(names: readonly string[]): string {

@@ -43,7 +43,7 @@ import {
 import { Progress } from '../progress.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from '../session.ts'
 import { shardKeyspaces } from './empty-keyspaces.ts'
-import { jobsText, restoreJobs } from './jobs.ts'
+import { jobsText, restoreJobs, restoreSchedule } from './jobs.ts'
 import { destinationOf, type KeyspaceFlags, type Kinship, restoreKeyspace } from './keyspace.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './part.ts'
 import { refuseTokensBeforeRotation } from './rotation.ts'
@@ -233,6 +233,7 @@ async function restoreAll(
   })
   session.hasChanged = true
   const jobs = await restoreJobs(session, snapshot.jobs)
+  const schedule = await restoreSchedule(session, snapshot.jobs)
   // Revoke this command's own token last, even if a group is slow to open: a second run of the
   // restore would be refused, and could not do it.
   const { size: groups } = await statusesIn(target, config).finally(() =>
@@ -248,12 +249,13 @@ async function restoreAll(
     ...counts,
     ...tokensJson(tokens),
     jobs,
+    ...(schedule !== null && { schedule }),
     backup: backupJson(snapshot),
   }
   show(
     session,
     result,
-    `restored the ${backupText(snapshot)}: ${plural(counts.records, 'record')} into ${shape}${tokensText(tokens)}${expired}${keyspacesLine(snapshot.inventory)}${jobsText(jobs)}`,
+    `restored the ${backupText(snapshot)}: ${plural(counts.records, 'record')} into ${shape}${tokensText(tokens)}${expired}${keyspacesLine(snapshot.inventory)}${jobsText(jobs)}${schedule === null ? '' : `\n${schedule}`}`,
   )
   return CODE.ok
 }

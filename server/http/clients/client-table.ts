@@ -3,7 +3,7 @@
 // never from a request: all unknown secrets share one row.
 
 import { type TokenEntry, tokenState } from '../../base/tokens.ts'
-import { type Caller, DASHBOARD_GRANT, type Grant, PEER_GRANT } from '../gate/auth.ts'
+import { BACKUP_GRANT, type Caller, DASHBOARD_GRANT, type Grant, PEER_GRANT } from '../gate/auth.ts'
 import { ClientCounters, REPORT_PERIODS, type RecentCalls } from './client-counters.ts'
 import { type ClientRefusal, type ClientRow, reasonOf, UNKNOWN_CLIENT } from './client-report.ts'
 import { classOf, type Ending } from './endings.ts'
@@ -49,7 +49,8 @@ export class ClientTable {
 
   /** Null on public routes, and for the cluster's own processes. */
   of(grant: Sender['grant']): ClientCounters | null {
-    if (!grant || grant === PEER_GRANT || grant === DASHBOARD_GRANT) return null
+    if (!grant || grant === PEER_GRANT || grant === DASHBOARD_GRANT || grant === BACKUP_GRANT)
+      return null
     return this.named(grant.name)
   }
 

@@ -87,6 +87,14 @@ export function dashboardToken(peerToken: string): string {
   return createHmac('sha256', peerToken).update('shardglass: dashboard reader').digest('base64url')
 }
 
+/** The grant of the token that `backupToken` derives. */
+export const BACKUP_GRANT: Grant = { name: 'backup', role: 'backup', rights: null }
+
+/** Like `dashboardToken`, for the backup that the cluster runs by itself. */
+export function backupToken(peerToken: string): string {
+  return createHmac('sha256', peerToken).update('shardglass: scheduled backup').digest('base64url')
+}
+
 export function personGrant({ name, role, expiresAt }: Person, nowMs: number): Grant | Problem {
   if (expiresAt <= nowMs) return unauthorized(`the login of ${name} has expired`)
   return { name, role, rights: null, isPerson: true }
@@ -106,9 +114,11 @@ export function createAuth(options: AuthOptions): Auth {
     const hash = token === null ? '' : hashToken(token)
     const grant = known.get(hash)
     if (grant === undefined) {
-      // The dashboard's grant is not cached, because it must end when the peer token is replaced.
+      // These two grants are not cached, because they must end when the peer token is replaced.
       if (options.peerTokens().some(peer => hashToken(dashboardToken(peer)) === hash))
         return DASHBOARD_GRANT
+      if (options.peerTokens().some(peer => hashToken(backupToken(peer)) === hash))
+        return BACKUP_GRANT
       // Nor is a person's, which also expires.
       const person = token === null ? null : personIn(token, options.peerTokens())
       if (person !== null) return personGrant(person, Date.now())

@@ -4,7 +4,7 @@
 import type { Exchange, ExchangeShared } from '../exchange.ts'
 import { admits, type Route } from '../route.ts'
 import { peerCertificateProblem } from '../tls-listener.ts'
-import { DASHBOARD_GRANT, type Grant, PEER_GRANT, roleProblem } from './auth.ts'
+import { BACKUP_GRANT, DASHBOARD_GRANT, type Grant, PEER_GRANT, roleProblem } from './auth.ts'
 import { partialBodyProblem } from './headers.ts'
 import { isProblem, type Problem, problem } from './problem.ts'
 import { parseQuery } from './target.ts'
@@ -54,8 +54,8 @@ function grantFor(
   }
   const grant = auth.authenticate(exchange)
   if (isProblem(grant)) return grant
-  // The dashboard's tokens derive from the peer token, so they need the cluster's certificate too.
-  const isDerived = grant === DASHBOARD_GRANT || grant.isPerson === true
+  // A token that derives from the peer token needs the cluster's certificate too.
+  const isDerived = grant === DASHBOARD_GRANT || grant === BACKUP_GRANT || grant.isPerson === true
   const uncertified = isDerived ? peerCertificateProblem(exchange.connection) : null
   if (uncertified !== null) return uncertified
   if (route.scope !== 'key' && grant.rights !== null) {

@@ -6,6 +6,13 @@ import { DecodeError } from '../../base/bytes.ts'
 import { GID_MAX } from '../../base/limits.ts'
 import { fromJson } from '../../shardmaster/config/schema.ts'
 import {
+  BUCKET_URL,
+  BUCKET_URL_CHARS_MAX,
+  INTERVAL_MS_MIN,
+  KEYS_CHARS_MAX,
+  PUBLIC_KEY,
+} from '../../shardmaster/fleet/backup-schedule.ts'
+import {
   FLEET_HISTORY_DEFAULT,
   FLEET_HISTORY_MAX,
   MACHINE_NAME_CHARS_MAX,
@@ -50,6 +57,20 @@ const name = z.string().min(1).max(MACHINE_NAME_CHARS_MAX)
 const count = z.int().min(0)
 const chosen = count.nullable().default(null)
 
+/** No rejection quotes a value, which may be a secret in the wrong place. */
+const SCHEDULE = z.strictObject({
+  url: z.string().max(BUCKET_URL_CHARS_MAX).regex(BUCKET_URL),
+  cutEveryMs: z.int().min(INTERVAL_MS_MIN),
+  fullEveryMs: z.int().min(INTERVAL_MS_MIN),
+  alertAfterMs: count,
+  keepMs: count.exactOptional(),
+  recipients: z
+    .array(z.string().max(KEYS_CHARS_MAX).regex(PUBLIC_KEY))
+    .max(KEYS_CHARS_MAX)
+    .exactOptional(),
+  bytesPerSecond: z.int().min(1).exactOptional(),
+})
+
 /** The state machine checks the ranges, and names them in its rejections. */
 const ACTION = z.discriminatedUnion('op', [
   z.strictObject({ op: z.enum(['pause', 'resume']) }),
@@ -64,6 +85,12 @@ const ACTION = z.discriminatedUnion('op', [
     isOn: z.boolean(),
   }),
   z.strictObject({ op: z.literal('refoundGroup'), gid: z.int().min(1) }),
+  z.strictObject({
+    op: z.literal('scheduleBackups'),
+    schedule: SCHEDULE.nullable(),
+    isRestored: z.boolean().default(false),
+  }),
+  z.strictObject({ op: z.literal('pauseBackups'), isPaused: z.boolean() }),
 ])
 
 /** Wrapped, so that a body cannot pass for a problem. */

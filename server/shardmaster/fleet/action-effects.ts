@@ -2,14 +2,17 @@
 
 import { unreachable } from '../../base/assert.ts'
 import type { Applied } from '../../base/machine.ts'
+import { type BackupPlan, PAUSED_BY_RESTORE } from './backup-schedule.ts'
 import { withBars } from './bars.ts'
 import type { FleetCommandOf } from './command.ts'
 import { choicesOfNewGroup, withGrowth } from './growth.ts'
+import { NO_SCHEDULE_YET } from './limits.ts'
 import { portIndexOf } from './ports.ts'
 import { dated } from './preferences.ts'
 import { refound } from './refound-group.ts'
 import type { AssignedReplica, Bar, MachineRecord } from './registry.ts'
 import type { Edit, FleetState } from './state.ts'
+import type { BackupAction } from './step.ts'
 import { found, runningOf, type StepScene } from './step-effects.ts'
 
 /** The action's edit, null if all is as the action wants it, or why the action is refused. */
@@ -76,9 +79,34 @@ export function effectOfAction(
     }
     case 'refoundGroup':
       return refound(action.gid, machines, scene)
+    case 'scheduleBackups':
+    case 'pauseBackups': {
+      if (!rules.schedulesBackups) return NO_SCHEDULE_YET
+      const { backup: before = null, revision } = fleet.settings
+      const chosen = backupAfter(action, before, actor || 'an operator')
+      if (chosen === before) return null
+      const backup = chosen && { ...chosen, revision: revision + 1, changedAt: wallMs }
+      return { settings: dated({ backup }, fleet, rules) }
+    }
     default:
       return unreachable(action)
   }
+}
+
+/** Returns `before` itself if the action has no effect. */
+function backupAfter(
+  action: BackupAction,
+  before: BackupPlan | null,
+  actor: string,
+): Pick<BackupPlan, 'schedule' | 'pausedBy'> | null {
+  if (action.op === 'pauseBackups') {
+    if (before === null || (action.isPaused && before.pausedBy !== null)) return before
+    return { schedule: before.schedule, pausedBy: action.isPaused ? actor : null }
+  }
+  const { schedule, isRestored } = action
+  if (schedule === null) return null
+  if (isRestored) return before ?? { schedule, pausedBy: PAUSED_BY_RESTORE }
+  return { schedule, pausedBy: before?.pausedBy ?? null }
 }
 
 function setAll(records: readonly MachineRecord[], fields: Partial<MachineRecord>): Edit | null {

@@ -7,14 +7,15 @@ import { BALANCED_SHARDS_MAX, TOO_MANY_SHARDS } from '../balancer/balancer.ts'
 import { type BalancerSettings, HOLD_MS_MAX } from '../balancer/settings.ts'
 import { gidsOf, type Refusal } from '../changes/change.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../recovery/restore.ts'
+import { KEYS_CHARS_MAX } from './backup-schedule.ts'
 import type { ControllerInputs } from './controller.ts'
 import { groupName } from './controller-survey.ts'
 import { countActive, GROUP_SIZE, isSmall, sizeIn } from './growth.ts'
-import { DRAIN_MS_MAX, REPAIR_AFTER_MS_MAX, REPAIR_AFTER_MS_MIN } from './limits.ts'
+import { DRAIN_MS_MAX, NOT_SCHEDULED, REPAIR_AFTER_MS_MAX, REPAIR_AFTER_MS_MIN } from './limits.ts'
 import { type Preview, planGroup, previewDecommission, previewDrain } from './previews.ts'
 import { planRefounding } from './refound-group.ts'
 import type { Bar, MachineRecord } from './registry.ts'
-import type { ActionResult, FleetAction } from './step.ts'
+import type { ActionResult, BackupAction, FleetAction } from './step.ts'
 import { runningOf } from './step-effects.ts'
 import type { Applicant } from './view.ts'
 
@@ -63,6 +64,9 @@ export function planAction(
       return setGrowth(action, inputs)
     case 'refoundGroup':
       return refoundGroup(action, inputs)
+    case 'scheduleBackups':
+    case 'pauseBackups':
+      return steerBackups(action, inputs)
     default:
       return onMachine(action, inputs)
   }
@@ -77,6 +81,28 @@ function setBalancer(action: ActionOf<'balancer'>, inputs: ActionInputs): Action
   return planned(
     action,
     `the balancer is on; a shard stays while it is pinned, and for ${periodText(holdMs)} after a move by hand`,
+  )
+}
+
+function steerBackups(action: BackupAction, inputs: ActionInputs): ActionPlan | Refusal {
+  const { registry, backup, obstacle } = inputs
+  if (registry.machines.length === 0) return refuse('conflict', NO_MACHINES)
+  // The agents may know a schedule that these shardmasters have lost.
+  if (obstacle !== null) return refuse('conflict', obstacle)
+  if (action.op === 'pauseBackups') {
+    if (!backup) return refuse('conflict', NOT_SCHEDULED)
+    const fate = action.isPaused ? 'paused' : 'resumed'
+    return planned(action, `the backups to ${backup.schedule.url} are ${fate}`)
+  }
+  if (action.schedule === null) return planned(action, 'no backups are scheduled any more')
+  const { url, recipients = [] } = action.schedule
+  if (recipients.join('').length > KEYS_CHARS_MAX)
+    return refuse('bad-request', `a schedule's keys have at most ${KEYS_CHARS_MAX} characters`)
+  if (!action.isRestored) return planned(action, `backups are scheduled to ${url}`)
+  if (backup) return planned(action, 'the cluster keeps its own schedule of backups')
+  return planned(
+    action,
+    `the backups to ${url} are paused: if this cluster replaces the original, run shardctl backup schedule resume`,
   )
 }
 

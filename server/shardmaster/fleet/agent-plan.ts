@@ -7,6 +7,7 @@
 // or knows under another id, then starts nothing.
 
 import { type PendingMove, withRecordedPlace } from './agent-move.ts'
+import type { BackupPlan } from './backup-schedule.ts'
 import { type Listener, portIndexOf, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineAddress, MachineRecord, Service } from './registry.ts'
 import type { Assignment, FirstStart, MachineReport, Orders, ReportedReplica } from './report.ts'
@@ -175,6 +176,16 @@ export function withPlanDone(state: AgentState, plan: MachinePlan): AgentState {
 /** The shardmasters' base URLs by replica id, as far as the agent knows them. */
 export function shardmastersOf({ assignment, firstStart }: AgentState): readonly string[] {
   return assignment?.groups[0] ?? firstStart?.shardmasters ?? []
+}
+
+/** The backup for which the machine uses the bucket, if any, and whether it runs that backup. */
+export function backupOrdersOf({ assignment, refusal }: AgentState): {
+  readonly plan: BackupPlan | null
+  readonly isHost: boolean
+} {
+  const plan = assignment?.preferences?.backup
+  if (refusal !== null || plan?.pausedBy !== null) return { plan: null, isHost: false }
+  return { plan, isHost: assignment?.runsBackup === true }
 }
 
 /** The process of a replica, which may be waiting for its restart. */

@@ -34,12 +34,15 @@ export function assignmentOf(
   const retired = fleet.settings.retired.slice(-RETIRED_IDS_MAX)
   const awaited = rules.namesLostReplicas ? awaitedBy(record, fleet) : []
   const preferences = preferencesOf(fleet, rules)
+  const { backup, backupHost } = fleet.settings
+  const runsBackup = backup?.pausedBy === null && backupHost === record.id
   return {
     record,
     groups,
     services,
     retired,
     ...(preferences && { preferences }),
+    ...(runsBackup && { runsBackup }),
     ...(awaited.length > 0 && { awaited }),
   }
 }

@@ -48,6 +48,7 @@ const step = union<Step, 'op'>('op', {
   delete: entry,
   forget: entry,
   serve: variant({ service, machine: machineId, keeps: optional(list(machineId, LISTED_MAX)) }),
+  backUp: variant({ machine: machineId }),
   retire: variant({ machine: machineId }),
   move: variant({ moves: shardMoves, isForLoad: optional(flag) }),
   defrag: variant({ gid, replica: replicaId }),

@@ -28,8 +28,8 @@ export function hasNews(before: MachineReport | undefined, report: MachineReport
   return before === undefined || gistOf(before) !== gistOf(report)
 }
 
-function gistOf({ boot, replicas }: MachineReport): string {
-  let gist = boot
+function gistOf({ boot, replicas, backup }: MachineReport): string {
+  let gist = `${boot} ${backup?.revision} ${backup?.state}`
   for (const { gid, since, state, observed } of replicas)
     gist += `\n${gid} ${since} ${state} ${observed && standingOf(observed)}`
   return gist

@@ -4,6 +4,7 @@
 import type { Now } from '../../base/contract.ts'
 import { parseBaseUrl } from '../config/base-url.ts'
 import { type Config, placesOf } from '../config/config.ts'
+import type { BackupPlan } from './backup-schedule.ts'
 import type { Growth } from './growth.ts'
 import { findPortIndex, portIndexOf, portOf, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineRecord, Registry, Service } from './registry.ts'
@@ -23,6 +24,9 @@ export type ControllerInputs = {
   readonly serviceCopies: number
   /** Null below cluster version 7. */
   readonly growth: Growth | null
+  /** The scheduled backup, and the id of the machine that was last given it. */
+  readonly backup: BackupPlan | null
+  readonly backupHost: string | null
   /** Machine id → its last verified report to this leader. */
   readonly contacts: ReadonlyMap<string, Contact>
   /** Machine id → a recent report from the address to which it is moving. */

@@ -8,7 +8,8 @@
 //   2. repair, then decommissioning                controller-repair.ts, controller-services.ts
 //   3. growing small groups                        controller-growth.ts
 //   4. spreading over zones, then evening out      controller-balance.ts
-//   5. stopping, deleting and retiring             controller-cleanup.ts
+//   5. placing the scheduled backup                controller-backup.ts
+//   6. stopping, deleting and retiring             controller-cleanup.ts
 //
 // When none of these has work, the driver gives the round to ../balancer/. In a standstill (a pause,
 // a restore, or controller-silence.ts) no replica moves and nothing is deleted.
@@ -18,6 +19,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { isRestoring } from '../recovery/restore.ts'
+import { keepBackup } from './controller-backup.ts'
 import { balance } from './controller-balance.ts'
 import { cleanUp } from './controller-cleanup.ts'
 import { follow, join } from './controller-groups.ts'
@@ -125,6 +127,7 @@ function decide(round: Round): string | null {
     // An upgrade may be waiting for a repair, but needs neither of these.
     if (!inputs.isUpgrading) balance(round)
   } else addStandIns(round)
+  keepBackup(round, standstill !== null)
   cleanUp(round, standstill === null)
   return standstill
 }

@@ -22,9 +22,10 @@ import type { FleetCommand } from './command.ts'
 import type { ControllerInputs } from './controller.ts'
 import { hasNews } from './controller-rest.ts'
 import { Driver } from './driver.ts'
-import { FLEET_HISTORY_MAX, NO_GROWTH_YET } from './limits.ts'
+import { FLEET_HISTORY_MAX, NO_GROWTH_YET, NO_SCHEDULE_YET } from './limits.ts'
 import type { Bar, MachineRecord } from './registry.ts'
 import { type Orders, REPORT_EVERY_MS } from './report.ts'
+import { isBackupAction } from './step.ts'
 import type { FleetView, MachineView } from './view.ts'
 
 type Context = MachineContext<ShardmasterReply>
@@ -143,6 +144,7 @@ export class Fleet {
   view(now: Now, historyLimit: number): FleetView {
     const { fleet } = this.state
     const { revision, repairAfterMs, pausedBy, lastGid, machines } = fleet.registry
+    const { backup, backupHost = '' } = fleet.settings
     return {
       ...(this.driver?.status ?? { standstill: null, work: [] }),
       ...{ revision, repairAfterMs, pausedBy, lastGid },
@@ -150,6 +152,8 @@ export class Fleet {
       applicants: this.admission.applicants(now.micros),
       history: fleet.newestFirst(Math.min(historyLimit, FLEET_HISTORY_MAX)),
       ...(fleet.settings.growth && { growth: fleet.settings.growth }),
+      ...(backup && { backup }),
+      ...(backup && fleet.live(backupHost) && { backupHost }),
     }
   }
 
@@ -246,6 +250,10 @@ export class Fleet {
       const detail = NO_GROWTH_YET
       return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
     }
+    if (isBackupAction(wanted) && !rules.current.schedulesBackups) {
+      const detail = NO_SCHEDULE_YET
+      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+    }
     const needsReports = ['drain', 'decommission', 'addGroup', 'readmit'].includes(wanted.op)
     if (needsReports && this.isListening(now)) return context.reply(id, { type: 'overloaded' })
     // A group whose agents are silent may still run, which only its polls show.
@@ -284,6 +292,8 @@ export class Fleet {
       hostsOf: service => this.state.fleet.hostsOf(service),
       serviceCopies: context.rules.current.serviceCopies,
       growth: context.rules.current.growsGroups ? (this.state.fleet.settings.growth ?? {}) : null,
+      backup: this.state.fleet.settings.backup ?? null,
+      backupHost: this.state.fleet.settings.backupHost ?? null,
       contacts: this.admission.contacts,
       arrivals: this.admission.arrivals,
       isHandingOver: holdings.pending(config, {}, now.micros).length > 0,
@@ -312,9 +322,10 @@ export class Fleet {
     const { keptDirectories = 0, isApiPortClosed, unreadyMs, isOverridden } = contact.report
     const more = { keptDirectories, clockOffsetMs, ...(isApiPortClosed && { isApiPortClosed }) }
     const readiness = { ...(unreadyMs && { unreadyMs }), ...(isOverridden && { isOverridden }) }
-    const { front, hasStaleCredentials, isDiskStalled, relayed, unreached } = contact.report
+    const { front, backup, hasStaleCredentials, isDiskStalled, relayed, unreached } = contact.report
     const signals = {
       ...(front && { front }),
+      ...(backup && { backup }),
       ...(hasStaleCredentials && { hasStaleCredentials }),
       ...(isDiskStalled && { isDiskStalled }),
       ...(relayed && { relayed }),

@@ -5,6 +5,10 @@ export const NO_HIGH_GIDS_YET =
   'on machines, a group id above 99 needs cluster version 5: see shardctl upgrade'
 export const NO_GROWTH_YET =
   'groups grow by themselves from cluster version 7 on: see shardctl upgrade, or use shardctl members add'
+export const NO_SCHEDULE_YET =
+  'the cluster backs itself up from cluster version 7 on: see shardctl upgrade, or use shardctl backup --follow'
+export const NOT_SCHEDULED =
+  'no backups are scheduled: run shardctl backup schedule s3://BUCKET/PATH'
 export const NO_FREE_PORT =
   'all 99 ports for groups are taken: let a group leave, and wait until its replicas are deleted'
 

@@ -1,9 +1,10 @@
-// What operators have set for the whole fleet: `repair after` and the balancer. From cluster version 7
-// on, each agent keeps a copy with its orders, and gives it back to shardmasters that have lost data
-// (merge.ts). The copy with the highest revision wins.
+// What operators have set for the whole fleet: `repair after`, the balancer and the backup's schedule.
+// From cluster version 7 on, each agent keeps a copy with its orders, and gives it back to
+// shardmasters that have lost data (merge.ts). The copy with the highest revision wins.
 
 import type { Rules } from '../../base/rules.ts'
-import { flag, object, uint, type ValueOf } from '../../base/schema.ts'
+import { flag, nullable, object, optional, uint, type ValueOf } from '../../base/schema.ts'
+import { backupPlan } from './backup-schedule.ts'
 import { REPAIR_AFTER_MS } from './registry.ts'
 import type { FleetState, Settings } from './state.ts'
 
@@ -12,6 +13,7 @@ export const preferences = object({
   revision: uint,
   repairAfterMs: uint,
   balancer: object({ isOn: flag, holdMs: uint }),
+  backup: optional(nullable(backupPlan)),
 })
 export type Preferences = ValueOf<typeof preferences>
 
@@ -20,15 +22,21 @@ const UNDATED = 1
 
 /** The copy for an agent's orders; null while nothing has been set. */
 export function preferencesOf(fleet: FleetState, rules: Rules): Preferences | null {
-  const { preferredAt, repairAfterMs, balancer } = fleet.settings
+  const { preferredAt, repairAfterMs, balancer, backup } = fleet.settings
   const isSet = preferredAt !== undefined || repairAfterMs !== REPAIR_AFTER_MS || balancer
   if (!rules.keepsPreferences || !isSet) return null
-  return { revision: preferredAt ?? UNDATED, repairAfterMs, balancer: fleet.balancer }
+  const revision = preferredAt ?? UNDATED
+  return {
+    revision,
+    repairAfterMs,
+    balancer: fleet.balancer,
+    ...(backup !== undefined && { backup }),
+  }
 }
 
 /** An operator's change of the preferences, with its revision. */
 export function dated(
-  change: Partial<Pick<Settings, 'repairAfterMs' | 'balancer'>>,
+  change: Partial<Pick<Settings, 'repairAfterMs' | 'balancer' | 'backup'>>,
   fleet: FleetState,
   rules: Rules,
 ): Partial<Settings> {
@@ -42,7 +50,7 @@ export function learnedFrom(
   rules: Rules,
 ): Partial<Settings> {
   if (!rules.keepsPreferences || copy === undefined) return {}
-  const { revision, repairAfterMs, balancer } = copy
+  const { revision, ...settings } = copy
   const isNewer = revision > (fleet.settings.preferredAt ?? 0)
-  return isNewer ? { preferredAt: revision, repairAfterMs, balancer } : {}
+  return isNewer ? { preferredAt: revision, ...settings } : {}
 }

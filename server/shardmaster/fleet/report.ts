@@ -21,6 +21,7 @@ import {
 } from '../../base/schema.ts'
 import type { ReplicaStatus } from '../../base/status.ts'
 import { servers, words } from '../config/schema.ts'
+import { backupStanding } from './backup-schedule.ts'
 import { FRONTS_LISTED_MAX, LISTED_MAX, MACHINE_REPLICAS_MAX, RETIRED_IDS_MAX } from './limits.ts'
 import { GROUP_PORTS } from './ports.ts'
 import { preferences } from './preferences.ts'
@@ -160,6 +161,8 @@ export const conditionFields = {
   services: list(reportedService, SERVICES.length),
   /** Absent unless the machine should run one, which its agent decides. */
   front: optional(reportedFront),
+  /** Absent unless its orders have a schedule of backups that is not paused. */
+  backup: optional(backupStanding),
   freeBytes: measured,
   totalBytes: measured,
   /** The directories in `data/kept/`, which only an operator deletes. Absent means none. */
@@ -223,6 +226,8 @@ export const assignment = object({
   retired: retiredIds,
   /** Absent while they have their defaults, and below cluster version 7. */
   preferences: optional(preferences),
+  /** The machine runs the backup in `preferences`. Absent means that it does not. */
+  runsBackup: optional(flag),
   /** The groups that have yet to replace a replica of its former disk. Absent if there are none. */
   awaited: optional(list(anyGid, LISTED_MAX)),
   /** The base URLs of the machines' fronts. Only for a machine that has reported one. */

@@ -22,6 +22,7 @@ import { prefixRange, type StoreReader, type StoreTransaction } from '../../base
 import { BALANCER_OFF, type BalancerSettings, type OrderedDefrag } from '../balancer/settings.ts'
 import type { Config } from '../config/config.ts'
 import { fromJson, words } from '../config/schema.ts'
+import { type BackupPlan, backupPlan } from './backup-schedule.ts'
 import { barOn, withBars } from './bars.ts'
 import { type Growth, growth } from './growth.ts'
 import { endpointOf, type Place } from './ports.ts'
@@ -51,7 +52,7 @@ export type Settings = Omit<Registry, 'machines'> & {
   readonly bars?: readonly Bar[]
   /** Absent until an operator first changes it. */
   readonly balancer?: BalancerSettings
-  /** The revision of the last change of `balancer` or `repairAfterMs` at cluster version 7. */
+  /** The revision of the last change of `balancer`, `repairAfterMs` or `backup` at cluster version 7. */
   readonly preferredAt?: number
   /** Oldest first. Absent until the balancer orders the first. */
   readonly defrags?: readonly OrderedDefrag[]
@@ -59,6 +60,10 @@ export type Settings = Omit<Registry, 'machines'> & {
   readonly juniors?: Readonly<Record<string, readonly string[]>>
   /** Absent below cluster version 7. */
   readonly growth?: Growth
+  /** Absent until an operator schedules backups, and null once the schedule is removed. */
+  readonly backup?: BackupPlan | null
+  /** The id of the machine that runs the backup unless that is paused. It may have been retired. */
+  readonly backupHost?: string
 }
 
 /** One change of the registry. */
@@ -110,6 +115,8 @@ const settingsSchema = object<Settings>({
   bars: optional(bars),
   juniors: optional(mapping(/^[a-z]+$/, ids)),
   growth: optional(growth),
+  backup: optional(nullable(backupPlan)),
+  backupHost: optional(machineId),
   balancer: optional(object<BalancerSettings>({ isOn: flag, holdMs: uint })),
   preferredAt: optional(uint),
   defrags: optional(

@@ -7,7 +7,7 @@ import type { ChangeResult } from '../changes/change.ts'
 import { parseBaseUrl } from '../config/base-url.ts'
 import type { Config } from '../config/config.ts'
 import type { Change } from '../operation.ts'
-import { MACHINE_REPLICAS_MAX, NO_FREE_PORT, NO_HIGH_GIDS_YET } from './limits.ts'
+import { MACHINE_REPLICAS_MAX, NO_FREE_PORT, NO_HIGH_GIDS_YET, NOT_SCHEDULED } from './limits.ts'
 import { findPortIndex, freePortIndex, GROUP_PORTS, runningAt, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineAddress, MachineRecord } from './registry.ts'
 import type { Edit, FleetState } from './state.ts'
@@ -46,6 +46,10 @@ export function effectOfStep(step: Step, scene: StepScene): Edit | string {
       return advance(step, scene.fleet)
     case 'serve':
       return serve(step, scene)
+    case 'backUp':
+      if (!scene.fleet.settings.backup) return NOT_SCHEDULED
+      if (scene.fleet.live(step.machine) === undefined) return notLive(step.machine)
+      return { settings: { backupHost: step.machine } }
     case 'retire': {
       const record = scene.fleet.live(step.machine)
       return record === undefined ? notLive(step.machine) : { records: [asRetired(record)] }

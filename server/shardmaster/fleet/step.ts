@@ -18,6 +18,7 @@ import {
 } from '../../base/schema.ts'
 import type { ShardMove } from '../config/config.ts'
 import { gid, words } from '../config/schema.ts'
+import { backupSchedule } from './backup-schedule.ts'
 import { LISTED_MAX } from './limits.ts'
 import type { Service } from './registry.ts'
 
@@ -59,6 +60,8 @@ export type Step =
       readonly machine: string
       readonly keeps?: readonly string[]
     }
+  /** Makes the machine the one that runs the scheduled backup. */
+  | { readonly op: 'backUp'; readonly machine: string }
   | { readonly op: 'retire'; readonly machine: string }
   /** The balancer moves shards between two groups. */
   | { readonly op: 'move'; readonly moves: readonly ShardMove[]; readonly isForLoad?: boolean }
@@ -111,8 +114,20 @@ export const fleetAction = union('op', {
   grow: variant({ gids: list(gid, LISTED_MAX), isOn: flag }),
   /** Starts a group that has lost all its disks on empty directories. Refused once it has a log. */
   refoundGroup: variant({ gid: uint }),
+  /**
+   * Sets the backup's schedule, or removes it with null. A pause outlasts a change. `isRestored`: it
+   * comes from a backup, so it begins paused, and replaces none.
+   */
+  scheduleBackups: variant({ schedule: nullable(backupSchedule), isRestored: flag }),
+  pauseBackups: variant({ isPaused: flag }),
 })
 export type FleetAction = ValueOf<typeof fleetAction>
+
+export type BackupAction = Extract<FleetAction, { op: 'scheduleBackups' | 'pauseBackups' }>
+
+export function isBackupAction(action: FleetAction): action is BackupAction {
+  return action.op === 'scheduleBackups' || action.op === 'pauseBackups'
+}
 
 export const actionResult = object({
   /** What happens, or would happen, one sentence each. */

@@ -15,6 +15,7 @@ import {
 } from '../../base/schema.ts'
 import { balancerView } from '../balancer/settings.ts'
 import { gid, words } from '../config/schema.ts'
+import { backupPlan } from './backup-schedule.ts'
 import { growth } from './growth.ts'
 import { APPLICANTS_MAX, FLEET_HISTORY_MAX, LISTED_MAX } from './limits.ts'
 import { bars, machineId, machineName, recordFields } from './registry.ts'
@@ -80,6 +81,8 @@ export const fleetView = object({
   /** The machines that join again only after `admit`. Absent if there are none. */
   barred: optional(bars),
   growth: optional(described(growth, 'by gid: whether a small group grows to three replicas')),
+  backup: optional(described(backupPlan, 'the scheduled backup')),
+  backupHost: optional(described(machineId, 'the id of the machine that runs it')),
   /** Also absent in the view of a shardmaster that does not lead. */
   balancer: optional(described(balancerView, 'from cluster version 5 on')),
 })

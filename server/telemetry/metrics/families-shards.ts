@@ -23,7 +23,8 @@ const DIRECTION = { direction: ['in', 'out'] }
 const BACKUP_JOB = {
   backup_job: {
     bound: 'names given to backup --job',
-    max: Math.max(...RULES.map(({ backupJobsMax }) => backupJobsMax)),
+    // One more for a schedule that has not reported.
+    max: Math.max(...RULES.map(({ backupJobsMax }) => backupJobsMax)) + 1,
   },
 }
 

@@ -4,6 +4,7 @@
 import type { BalancerView } from '../../shardmaster/balancer/settings.ts'
 import { countShards } from '../../shardmaster/changes/rebalance.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
+import { type BackupPlan, SCHEDULED_JOB } from '../../shardmaster/fleet/backup-schedule.ts'
 import type { FleetView } from '../../shardmaster/fleet/view.ts'
 import type { BackupJob, LastBackup } from '../../shardmaster/last-backup.ts'
 import { isRestoring } from '../../shardmaster/recovery/restore.ts'
@@ -23,6 +24,7 @@ export type ShardmasterNumbers = {
   /** No backup is expected of a trial cluster. */
   readonly isTrial?: boolean
   readonly lastBackup?: () => LastBackup | undefined
+  readonly backupPlan?: () => BackupPlan | undefined
   /** Returns null unless this replica leads. */
   readonly fleet?: () => FleetView | null
   readonly balancer?: () => BalancerView | null
@@ -34,7 +36,7 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
   const byJob = (read: (job: BackupJob) => number) => () =>
     by(
       'backup_job',
-      (numbers.lastBackup?.()?.jobs ?? []).map(job => [job.name, read(job)] as const),
+      expectedJobs(numbers).map(job => [job.name, read(job)] as const),
     )
   const sources: ShardmasterSources = {
     client_sessions: sessions,
@@ -97,4 +99,13 @@ function changedMembers(config: Config | null): readonly string[] {
 function spreadOf(config: Config | null): number {
   const counts = [...ownedShards(config)].filter(([gid]) => gid !== 0).map(([, count]) => count)
   return counts.length === 0 ? 0 : Math.max(...counts) - Math.min(...counts)
+}
+
+/** A schedule that never makes a cut must become overdue too, so it counts from its last change. */
+function expectedJobs({ lastBackup, backupPlan }: ShardmasterNumbers): readonly BackupJob[] {
+  const jobs = lastBackup?.()?.jobs ?? []
+  const plan = backupPlan?.()
+  if (plan?.pausedBy !== null || jobs.some(({ name }) => name === SCHEDULED_JOB)) return jobs
+  const { alertAfterMs } = plan.schedule
+  return [...jobs, { name: SCHEDULED_JOB, at: plan.changedAt, alertAfterMs }]
 }

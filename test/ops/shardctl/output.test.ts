@@ -59,7 +59,7 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, imp
   members add, members remove, members replace, members address, recover, reopen, abandon, top, clients, network, health, drain, leader,
   create, machine, machine list, machine drain, machine decommission, machine readmit, machine override, repair, repair status, repair pause, repair resume,
   repair after, group, group add, group grow, token, token list, token revoke, defrag, trace, trace instance, trace handoff, trace slow, trace request,
-  trace timeline, trace status, audit, audit acknowledge, backup check, backup record, backup jobs, backup retire,
+  trace timeline, trace status, audit, audit acknowledge, backup schedule, backup check, backup record, backup jobs, backup retire,
   balancer, balancer status, balancer on, balancer off,
   limit, limit list, limit set,
   keyspace, keyspace create, keyspace list, keyspace credentials, keyspace set, keyspace import, keyspace delete,

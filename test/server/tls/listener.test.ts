@@ -1,4 +1,4 @@
-import { dashboardToken } from '../../../server/http/gate/auth.ts'
+import { backupToken, dashboardToken } from '../../../server/http/gate/auth.ts'
 import { startHttpServer } from '../../../server/http/server.ts'
 import '../../support/steady-clock.ts'
 import { rejects } from 'node:assert/strict'
@@ -171,6 +171,7 @@ test('the peer token counts only with a certificate of the cluster', async () =>
     head('POST /peer/hello'),
     head('GET /v1/members'),
     head('GET /v1/status', dashboardToken(TOKENS.peer)),
+    head('GET /v1/status', backupToken(TOKENS.peer)),
     head(
       'GET /v1/status',
       personToken({ name: 'oidc:ann', role: 'reader', expiresAt: 2 ** 50 }, TOKENS.peer),

@@ -6,6 +6,7 @@ import {
   shardmastersAmong,
 } from '../../../server/shardmaster/fleet/agent-move.ts'
 import {
+  backupOrdersOf,
   buildReport,
   isCurrent,
   planMachine,
@@ -37,6 +38,8 @@ const ASK_EVERY = SECOND
 export class Agent {
   readonly boot: string
   services: readonly Service[] = []
+  /** Whether it runs the scheduled backup, which only current orders start. */
+  isBackingUp = false
   /** The base URL of the last shardmaster that has called it. */
   introduced = ''
   /** The shardmasters' base URLs in services.json, which its processes follow. */
@@ -117,12 +120,19 @@ export class Agent {
         const copiedFrom = state.assignment?.services[`${service}s`] ?? []
         return { service, isRunning: true, uncleanExits: 0, copiedFrom }
       }),
+      ...this.backupReport(),
       freeBytes: isFull ? GIB / 8 : 50 * GIB,
       totalBytes: 100 * GIB,
       wallMs: this.clock.now().wallMs,
       certificateEnd: 0,
       version: 'simulation',
     })
+  }
+
+  private backupReport(): Pick<MachineReport, 'backup'> {
+    const { plan } = backupOrdersOf(this.volume.state)
+    const state = this.machine.lacksBucket ? 'failed' : this.isBackingUp ? 'running' : 'ready'
+    return plan === null ? {} : { backup: { revision: plan.revision, state } }
   }
 
   /** As ops/machine/agent/reporter.ts does. `done(null)`: no shardmaster has accepted the report. */
@@ -229,6 +239,7 @@ export class Agent {
       started += 1
     }
     this.services = plan.services
+    this.isBackingUp = backupOrdersOf(state).isHost && (isConfirmed || this.isBackingUp)
     this.forwarded = plan.forward
     volume.state = withPlanDone(state, plan)
     return started + unwanted.length + plan.setAside.length + gone.length > 0

@@ -2,6 +2,7 @@
 
 import { wasRecovered } from '../../../server/paxos/forced-recovery.ts'
 import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
+import { backupOrdersOf } from '../../../server/shardmaster/fleet/agent-plan.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
 import type { Machine } from './machine.ts'
 import type { Site } from './site.ts'
@@ -46,7 +47,16 @@ export function ailmentOf(site: Site): string | null {
     if (hosts.length !== Math.min(2, machines.length))
       return `the ${service} runs on ${hosts.length} machines`
   }
-  return imbalanceOf(site, machines)
+  return backupAilmentOf(site, machines) ?? imbalanceOf(site, machines)
+}
+
+/** Null: a backup that any agent knows of runs exactly once, on a machine where it works. */
+function backupAilmentOf(site: Site, machines: readonly Machine[]): string | null {
+  const isScheduled = machines.some(({ volume }) => backupOrdersOf(volume.state).plan !== null)
+  const hosts = site.machines.filter(({ agent }) => agent?.isBackingUp)
+  if (hosts.length !== Number(isScheduled)) return `the backup runs on ${hosts.length} machines`
+  const isMisplaced = hosts[0]?.lacksBucket && machines.some(({ lacksBucket }) => !lacksBucket)
+  return isMisplaced ? `the backup fails on ${hosts[0].name}` : null
 }
 
 /** Null: every group that is needed has its voters, and no replaced replica runs, wherever the shards are. */

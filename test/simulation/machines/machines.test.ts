@@ -47,6 +47,25 @@ test('all groups and services return to full strength after the death of a machi
   assert.is(counters.get('step: serve'), 4, 'each service gets a second copy and a successor')
 })
 
+test('the backup leaves a dead machine and a cut-off one in time, and then runs once', async () => {
+  const counters = await play({ machines: 6, repairAfterMs: 12_000 }, async run => {
+    const { machines, time } = run.site
+    const hosts = () => machines.filter(({ agent }) => agent?.isBackingUp)
+    await run.scheduleBackups()
+    await until(run, 'the backup runs', () => hosts().length === 1)
+    const [dead] = hosts()
+    dead.switchOff()
+    assert.ok(await time.until(() => hosts().length === 1, 12_000), 'within `repair after`')
+    dead.switchOn()
+    await run.settle(0)
+    const [isolated] = hosts()
+    isolated.cutOff = 'agent'
+    assert.ok(await time.until(() => hosts().length === 2, 12_000), 'beside the cut-off copy')
+    isolated.cutOff = null
+  })
+  assert.is(counters.get('step: backUp'), 3)
+})
+
 test('the controller comes to rest when the replicas cannot be divided evenly', async () => {
   const counters = await play({ founders: 3, groups: 2 }, async () => {})
   assert.is(counters.get('step: place, to even-out'), 2)

@@ -21,6 +21,8 @@ export type SiteOptions = {
   readonly settings: Settings
   /** The operator turns the balancer on (balancing.ts). */
   readonly balances?: boolean
+  /** The operator schedules backups. */
+  readonly backsUp?: boolean
   /** The machines have a --join list, and may change their addresses (relocations.ts). */
   readonly isServed?: boolean
 }
@@ -52,6 +54,7 @@ export function drawSiteOptions(seed: number): SiteOptions {
     groups: random.between(1, 2),
     shardCount: 4,
     balances: seed % 7 === 0,
+    backsUp: seed % 5 === 4,
     isServed: seed % 3 === 1,
     repairAfterMs: random.between(4, 8) * 1000,
     flushEvery: random.pick([SECOND, 3 * SECOND]),

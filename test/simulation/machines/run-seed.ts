@@ -26,6 +26,7 @@
 //
 // Left out: HTTP, TLS, the agent's files, copies of store files, and the loss of all shardmasters.
 
+import { SCHEDULE } from '../../server/shardmaster/fleet/agents.ts'
 import { Random } from '../../support/random.ts'
 import { Ledger } from '../operator/ledger.ts'
 import { Workload } from '../operator/workload.ts'
@@ -110,6 +111,7 @@ export class MachinesRun {
 
   private async drawnScenario(): Promise<void> {
     const { random } = this
+    if (this.site.options.backsUp) await this.scheduleBackups()
     if (this.site.options.balances) await this.startBalancer()
     else if (random.chance(0.25)) await this.rebootBriefly(random.pick(REBOOTS))
     const isOverlapping = random.chance(0.5)
@@ -119,6 +121,12 @@ export class MachinesRun {
       await this.settle(0)
       await (random.chance(0.5) ? this.disturb() : this.bootTheDead())
     }
+  }
+
+  /** The first machine cannot reach the bucket. */
+  async scheduleBackups(): Promise<void> {
+    this.site.machines[0].lacksBucket = true
+    await this.terminal.act({ op: 'scheduleBackups', schedule: SCHEDULE, isRestored: false })
   }
 
   /** Gives group 1 all shards. Returns at the balancer's first move, which the next faults then meet. */

@@ -1,6 +1,7 @@
 // Alerts on backups and restores. A lagging shardmaster has stale values, so each rule takes the
 // best value among the shardmasters.
 
+import { SCHEDULED_JOB } from '../../../../server/shardmaster/fleet/backup-schedule.ts'
 import type { Alert } from '../alert.ts'
 import { REPLICA_LABELS } from '../recording-rules.ts'
 
@@ -24,12 +25,12 @@ export const BACKUP_ALERTS: readonly Alert[] = [
       'Start the job, or run shardctl backup retire {{ $labels.backup_job }} if it was stopped on purpose.',
     explain: evidence =>
       evidence.series.labels.backup_job !== undefined
-        ? {}
+        ? explainJob(evidence.series.labels.backup_job)
         : {
             text: evidence.render(
               'The cluster has had no backup for {{ $value | humanizeDuration }}.',
             ),
-            action: 'Run shardctl backup --follow DIR on a machine outside the cluster.',
+            action: 'Run shardctl backup schedule s3://BUCKET/PATH.',
           },
     panel: ['storage', 'Age of the last backup'],
   },
@@ -62,3 +63,7 @@ export const BACKUP_ALERTS: readonly Alert[] = [
     panel: ['storage', 'Restore in progress'],
   },
 ]
+
+function explainJob(job: string): { readonly action?: string } {
+  return job === SCHEDULED_JOB ? { action: 'Run shardctl backup schedule for the cause.' } : {}
+}

@@ -9,6 +9,13 @@ import { Group } from '../group.ts'
 
 export const idOf = number => number.toString(16).padStart(16, '0')
 
+export const SCHEDULE = {
+  url: 's3://acme/prod',
+  cutEveryMs: 5_000,
+  fullEveryMs: 86_400_000,
+  alertAfterMs: 900_000,
+}
+
 /** A report of machine `m<number>`, whose id is that number. */
 export function reportOf(number, fields = {}) {
   return {

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { VirtualCluster } from '../../../support/core/virtual-cluster.ts'
-import { Agent, entriesOf, idOf, Shardmasters, seatingOf } from './agents.ts'
+import { Agent, entriesOf, idOf, SCHEDULE, Shardmasters, seatingOf } from './agents.ts'
 
 const test = suite('merging the registry')
 
@@ -89,6 +89,28 @@ test('`repair after` and the balancer come back as they were last set, whoever r
       masters.act({ op: 'balancer', isOn: false, holdMs: null })
       late.report(masters)
       assert.equal(preferencesOf(masters), [3_600_000, false, 9_000], 'a later change stays')
+      assert.equal(masters.replicas[1].dump(), masters.first.dump())
+    }
+  }
+})
+
+test('the schedule of backups comes back as it was last set, even if it was paused or removed', () => {
+  const lastActions = [
+    { op: 'pauseBackups', isPaused: false },
+    { op: 'pauseBackups', isPaused: true },
+    { op: 'scheduleBackups', schedule: null, isRestored: false },
+  ]
+  for (const action of lastActions) {
+    for (const isStaleFirst of [true, false]) {
+      const { lost, agents } = history()
+      const [, stale, current] = agents
+      lost.act({ op: 'scheduleBackups', schedule: SCHEDULE, isRestored: false })
+      stale.report(lost)
+      lost.act(action)
+      current.report(lost)
+      const masters = rebuilt(survivorsOf(lost, 1), lost)
+      for (const agent of isStaleFirst ? [stale, current] : [current, stale]) agent.report(masters)
+      assert.equal(masters.view().backup, lost.view().backup)
       assert.equal(masters.replicas[1].dump(), masters.first.dump())
     }
   }

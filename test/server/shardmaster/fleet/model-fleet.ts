@@ -20,6 +20,8 @@ export class ModelFleet {
   obstacle = null
   serviceCopies = 1
   growth = {}
+  backup = null
+  backupHost = null
   isHandingOver = false
   config = { ...initialConfig(4, 'hash'), addresses: {}, seats: {} }
   machines = []
@@ -142,6 +144,8 @@ export class ModelFleet {
       hostsOf: service => machines.filter(({ services }) => services.includes(service)),
       serviceCopies: this.serviceCopies,
       growth: this.growth,
+      backup: this.backup,
+      backupHost: this.backupHost,
       isRebuilt: this.isRebuilt,
       arrivals: new Map(),
       electedAt: this.electedAt * 1e6,
@@ -204,6 +208,7 @@ export class ModelFleet {
       services,
       freeBytes,
       totalBytes: 100 * GIB,
+      ...(machine.backup && { backup: { revision: 1, state: machine.backup } }),
     }
   }
 
@@ -248,6 +253,7 @@ export class ModelFleet {
     if (step.op === 'stop' || step.op === 'delete') entry.order = step.op
     if (step.op === 'forget') machine.replicas = machine.replicas.filter(one => one !== entry)
     if (step.op === 'retire') machine.state = 'retired'
+    if (step.op === 'backUp') this.backupHost = step.machine
     if (step.op !== 'serve') return
     for (const one of this.machines.filter(({ id }) => !step.keeps?.includes(id)))
       one.services = one.services.filter(name => name !== step.service)
