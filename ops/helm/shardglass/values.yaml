@@ -45,6 +45,10 @@ resources:
 
 # Variables for all processes of a machine, such as SHARDGLASS_LOG_FORMAT: json.
 env: {}
+# A Secret with further variables, such as AWS_ACCESS_KEY_ID for `shardctl backup schedule`.
+envSecretName: ''
+# The machines' service account, which may get a web identity token for the bucket instead.
+serviceAccountName: ''
 
 service:
   type: ClusterIP
@@ -74,6 +78,7 @@ user:
   runAsGroup: 10001
   fsGroup: 10001
 
+# A backup in a pod of its own, instead of `shardctl backup schedule` or beside it.
 backup:
   # Setting a location, such as s3://bucket/prod, starts `shardctl backup --follow`.
   url: ''

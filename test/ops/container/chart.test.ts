@@ -72,6 +72,16 @@ withHelm('it runs only serve, the backup and the check of replicas, without priv
     })
 })
 
+withHelm("the machines get a bucket's variables from a Secret, or a service account", () => {
+  const podOf = (...settings) => specOf(render(...settings), 'StatefulSet').template.spec
+  const access = pod => [pod.containers[0].envFrom, pod.serviceAccountName]
+  assert.equal(access(podOf()), [undefined, undefined])
+  assert.equal(access(podOf('envSecretName=bucket,serviceAccountName=kv')), [
+    [{ secretRef: { name: 'bucket' } }],
+    'kv',
+  ])
+})
+
 withHelm('scaling changes neither the pods nor their certificate', () => {
   const [three, five] = [3, 5].map(count => render(...OPTIONS, `replicas=${count}`))
   assert.equal(specOf(five, 'StatefulSet'), { ...specOf(three, 'StatefulSet'), replicas: 5 })

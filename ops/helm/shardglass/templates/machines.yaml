@@ -45,6 +45,9 @@ spec:
       {{- end }}
     spec:
       {{- include "shardglass.pod" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- $machines := dict "matchLabels" (include "shardglass.machineLabels" . | fromYaml) }}
       {{- $sameNode := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $machines }}
       affinity:
@@ -96,6 +99,10 @@ spec:
               value: {{ quote . }}
             {{- end }}
             {{- include "shardglass.env" .Values.env | indent 12 }}
+          {{- with .Values.envSecretName }}
+          envFrom:
+            - secretRef: { name: {{ quote . }} }
+          {{- end }}
           ports:
             - { name: agent, containerPort: 4100 }
             - { name: api, containerPort: 4200 }
