@@ -6,7 +6,7 @@
 import { execFileSync } from 'node:child_process'
 import { copyFile, readFile, realpath, writeFile } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
-import { type BuildOptions, build, type Plugin } from 'esbuild'
+import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild'
 import './node-version.ts'
 
 /** The entry points of programs and threads. Each bundle replaces its entry file. */
@@ -137,6 +137,14 @@ function realTimers(folder: string): Plugin {
   }
 }
 
+/** Records the folders of the packages that the programs contain, for a release's bill of materials. */
+async function recordPackages({ outputs }: Metafile): Promise<void> {
+  const folders = Object.values(outputs)
+    .flatMap(({ inputs }) => Object.keys(inputs))
+    .flatMap(path => /(?:node_modules\/(?:@[^/]+\/)?[^/]+\/)+/.exec(path)?.[0] ?? [])
+  await writeFile(resolve(dist, 'bundled-packages.json'), JSON.stringify([...new Set(folders)]))
+}
+
 const COMMON_JS = {
   format: 'cjs',
   define: { 'import.meta.url': '$url' },
@@ -146,6 +154,8 @@ const COMMON_JS = {
 const dist = resolve(process.argv[2] ?? 'dist')
 const NODE_CHECK = resolve(dist, 'ops/build/node-version.js')
 const common = {
+  // Bundles name their inputs relative to this folder, whose own name differs in each build.
+  absWorkingDir: dist,
   outbase: dist,
   outdir: dist,
   allowOverwrite: true,
@@ -162,8 +172,9 @@ const common = {
 } satisfies BuildOptions
 
 await buildScripts() // first, since the next step replaces the entry files
-await build({
+const { metafile } = await build({
   ...common,
+  metafile: true,
   entryPoints: PROGRAMS.map(program => resolve(dist, `${program}.js`)),
   splitting: true,
   inject: [NODE_CHECK],
@@ -175,6 +186,7 @@ await build({
     js: `import { Buffer as $Buffer } from 'node:buffer'; import { createRequire as $from } from 'node:module'; const require = $from(import.meta.url)`,
   },
 })
+await recordPackages(metafile)
 // The SDK is bundled and not installed, so its licence has to come along.
 const sdkLicense = resolve(dist, '../node_modules/@aws-sdk/client-s3/LICENSE')
 await copyFile(sdkLicense, resolve(dist, 'LICENSE.aws-sdk'))

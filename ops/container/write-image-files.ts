@@ -1,20 +1,12 @@
-// Copies the npm package and its dependencies from a built checkout into a folder.
-// Run by the Dockerfile, in the checkout: node dist/ops/container/write-image-files.js FOLDER
+// Writes the image's files into a folder: a release, and the command `shardadmin`.
+// Run by the Dockerfile, in a built checkout: node dist/ops/container/write-image-files.js FOLDER
 
-import { execFileSync } from 'node:child_process'
-import { cpSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { dependencyFiles } from './image-files.ts'
-
-type Packed = { readonly files: readonly { readonly path: string }[] }
-
-function packageFiles(): readonly string[] {
-  const pack = ['pack', '--dry-run', '--json', '--ignore-scripts', '--offline']
-  const packed: Packed[] = Object.values(JSON.parse(execFileSync('npm', pack).toString()))
-  return packed.flatMap(({ files }) => files.map(({ path }) => path))
-}
+import { install, writeTree } from '../build/release/tree.ts'
 
 const [folder] = process.argv.slice(2)
 if (folder === undefined) throw new Error('usage: write-image-files.js FOLDER')
-for (const path of [...packageFiles(), 'ops/container/shardadmin.sh', ...dependencyFiles('.')])
-  cpSync(path, join(folder, path))
+process.umask(0o022)
+writeTree(process.cwd(), folder)
+install(join(folder, 'bin/shardadmin'), readFileSync('ops/container/shardadmin.sh'), 0o755)

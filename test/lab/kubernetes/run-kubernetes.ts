@@ -18,6 +18,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { build } from 'esbuild'
+import { nodeLicense } from '../../../ops/build/release/runtime.ts'
 import { lockFolder } from '../../../server/node/identity-lock.ts'
 import { version } from '../../../server/process/version.ts'
 import { ROOT } from '../../support/cluster/child.ts'
@@ -95,7 +96,8 @@ async function prepareHome(program: string): Promise<void> {
 
 /** Each resolves to the arguments of its program in the sandbox. */
 async function prepareChart(): Promise<readonly string[]> {
-  runScript('install.sh', 'deb', 'conda', 'base')
+  runScript('install.sh', 'deb', 'conda', 'base', 'libatomic')
+  writeFileSync(join(tools, 'node.LICENSE'), nodeLicense())
   if (!values['same-image']) runScript('images.sh', ROOT, process.execPath)
   await prepareHome('drill/start.ts')
   const chart = join(ROOT, 'ops/helm/shardglass')

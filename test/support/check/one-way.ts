@@ -21,6 +21,7 @@ const PARSERS: Readonly<Record<string, string>> = {
   'server/http/watch/capacity.ts': "the kernel's table of limits",
   'ops/procedures/keyspaces/etcd-connection.ts': "etcd's errors, which differ only in their texts",
   'ops/machine/local/output.ts': "foreman's output",
+  'ops/build/release/runtime.ts': "the first line of Node's licence",
 }
 
 /** File → why it may both write and rename. */

@@ -314,6 +314,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/server/client/runners.test.ts',
     'test/server/client/runtimes.test.ts',
   ],
+  dist: ['test/ops/dist.test.ts'],
   tools: [
     'test/cluster/idle.test.ts',
     'test/cluster/real-job.test.ts',

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Builds the project's Dockerfile and Kubernetes's pause image into the current folder, without a
 # registry: bash images.sh CHECKOUT NODE. The checkout's node_modules stands in for `npm ci`.
+# The folder has Node's licence as node.LICENSE.
 # Without arguments it builds only the pause image.
 set -euo pipefail
 
@@ -26,14 +27,17 @@ build_pause() {
 build_bases() {
   buildah from --quiet --name base scratch
   buildah copy --quiet base base /
-  buildah copy --quiet base "$node" /usr/local/bin/node
-  buildah config --env PATH=/usr/local/bin:/usr/bin:/bin base
+  buildah config --env PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin base
   buildah commit --quiet --rm base base
 
   buildah from --quiet --pull-never --name dependencies localhost/base
+  buildah copy --quiet dependencies "$node" /usr/local/bin/node
+  buildah copy --quiet dependencies node.LICENSE /usr/local/LICENSE
   buildah copy --quiet dependencies "$checkout/node_modules" /source/node_modules
   buildah copy --quiet dependencies "$(dirname "$(realpath "$(command -v npm)")")/.." /opt/npm
   buildah run --isolation chroot dependencies ln -s /opt/npm/bin/npm-cli.js /usr/local/bin/npm
+  # The official image of Node has this package too.
+  buildah run --isolation chroot --volume "$PWD/libatomic:/debs" dependencies sh -c 'dpkg -i /debs/*'
   buildah commit --quiet --rm dependencies dependencies
 }
 

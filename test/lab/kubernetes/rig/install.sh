@@ -22,7 +22,13 @@ fetch_base() {
   . /etc/os-release
   mirrors=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' "Codename: $VERSION_CODENAME")
   debootstrap --variant=minbase "$VERSION_CODENAME" base "${mirrors%%$'\n'*}" >/dev/null
-  rm -rf base/var/cache/apt base/var/lib/apt base/etc/apt base/usr/share/{doc,locale}
+  rm -rf base/var/cache/apt base/var/lib/apt base/etc/apt base/usr/share/locale
+}
+
+fetch_libatomic() {
+  mkdir libatomic
+  cd libatomic
+  apt-get download libatomic1
 }
 
 for part in "$@"; do
