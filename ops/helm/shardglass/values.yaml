@@ -58,6 +58,17 @@ clusterDomain: cluster.local
 dashboard:
   # The public URL of your Ingress or proxy for the Service RELEASE-dashboard. Alerts link to it.
   url: ''
+  # The sign-in with OpenID Connect (docs/operate/sign-in.md), which needs the url above.
+  oidc:
+    # Setting the provider's issuer switches it on.
+    issuer: ''
+    clientId: ''
+    # A Secret with the client's secret under the key client-secret.
+    secretName: ''
+    # The groups of each role, such as { admin: [ops], reader: [dev, support] }.
+    roles: {}
+    # A ConfigMap with ca.crt, if the provider has a private CA.
+    caConfigMapName: ''
 
 # required: a pod stays pending rather than share a node, or unbalance the zones. Or: preferred.
 # Zones are the nodes' label topology.kubernetes.io/zone, and `required` uses no node without it.

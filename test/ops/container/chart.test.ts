@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parse, parseAllDocuments, stringify } from 'yaml'
+import { OIDC_FLAGS } from '../../../dashboard/auth/oidc/settings.ts'
 import { tlsDirFiles } from '../../../ops/machine/agent/served/certificate-source.ts'
 import { SERVE_FLAGS } from '../../../ops/machine/agent/served/serve-flags.ts'
 import { WOULD_STOP_MACHINES } from '../../../ops/machine/deploy/scale-check.ts'
@@ -152,6 +153,37 @@ withHelm('a pod gets settings of serve, whole numbers, and no ids that were unse
     [{ name: 'LARGE', value: '10000000' }],
   )
   assert.not.ok('runAsUser' in securityContext)
+})
+
+withHelm('a sign-in reaches the pods whole, with its secret as a file', () => {
+  const settings = [
+    'dashboard.url=https://kv.example',
+    'dashboard.oidc.issuer=https://id.example/,dashboard.oidc.clientId=kv',
+    'dashboard.oidc.secretName=client,dashboard.oidc.caConfigMapName=provider',
+    'dashboard.oidc.roles.admin={cn=ops\\,ou=x},dashboard.oidc.roles.reader={dev,Domain Users}',
+  ]
+  const { containers, volumes } = specOf(render(...settings), 'StatefulSet').template.spec
+  const env = Object.fromEntries(containers[0].env.map(({ name, value }) => [name, value]))
+  const known = variableNames(OIDC_FLAGS)
+  assert.equal(
+    Object.keys(env).filter(name => name.includes('OIDC')),
+    known.slice(0, 4),
+  )
+  assert.equal(OIDC_FLAGS.oidcRoles.schema.parse(env.SHARDGLASS_OIDC_ROLES), [
+    { role: 'admin', group: 'cn=ops,ou=x' },
+    { role: 'reader', group: 'dev' },
+    { role: 'reader', group: 'Domain Users' },
+  ])
+  const { mountPath } = containers[0].volumeMounts.find(({ name }) => name === 'oidc')
+  assert.is(env.SHARDGLASS_OIDC_CLIENT_SECRET_FILE, `${mountPath}/client-secret`)
+  assert.is(env.NODE_EXTRA_CA_CERTS, `${mountPath}/ca.crt`)
+  assert.equal(volumes.find(({ name }) => name === 'oidc').projected.sources, [
+    { secret: { name: 'client', optional: true } },
+    { configMap: { name: 'provider', optional: true } },
+  ])
+  for (const at of settings.keys())
+    assert.throws(() => render(...settings.toSpliced(at, 1)), /a sign-in needs/)
+  assert.throws(() => render(...settings, 'dashboard.oidc.roles.root={x}'), /root/)
 })
 
 withHelm('the rules and dashboards arrive with links to the public URL', () => {

@@ -9,6 +9,16 @@
 {{- if and .Values.tls.caConfigMapName (not $tlsSecret) }}
 {{- fail "tls.caConfigMapName needs tls.secretName or tls.issuerRef" }}
 {{- end }}
+{{- $oidc := (.Values.dashboard).oidc | default dict }}
+{{- $roles := list }}
+{{- range $role, $groups := $oidc.roles }}
+{{- range $groups }}
+{{- $roles = append $roles (printf "%s=%s" $role (replace "," "\\," .)) }}
+{{- end }}
+{{- end }}
+{{- if and (or $oidc.issuer $oidc.clientId $roles) (not (and $oidc.issuer $oidc.clientId $oidc.secretName $roles .Values.dashboard.url)) }}
+{{- fail "a sign-in needs dashboard.url, and issuer, clientId, secretName and roles in dashboard.oidc" }}
+{{- end }}
 {{- range $setting := list "JOIN" "HOST" "ALIASES" "ZONE" "DATA" "SECRET_FILE" "TLS_DIR" "BASE_PORT" }}
 {{- if hasKey $.Values.env (print "SHARDGLASS_" $setting) }}
 {{- fail (printf "env.SHARDGLASS_%s is the chart's own setting: remove it" $setting) }}
@@ -98,6 +108,20 @@ spec:
             - name: SHARDGLASS_ADVERTISE
               value: {{ quote . }}
             {{- end }}
+            {{- if $oidc.issuer }}
+            - name: SHARDGLASS_OIDC_ISSUER
+              value: {{ quote $oidc.issuer }}
+            - name: SHARDGLASS_OIDC_CLIENT_ID
+              value: {{ quote $oidc.clientId }}
+            - name: SHARDGLASS_OIDC_CLIENT_SECRET_FILE
+              value: /oidc/client-secret
+            - name: SHARDGLASS_OIDC_ROLES
+              value: {{ join "," $roles | quote }}
+            {{- if $oidc.caConfigMapName }}
+            - name: NODE_EXTRA_CA_CERTS
+              value: /oidc/ca.crt
+            {{- end }}
+            {{- end }}
             {{- include "shardglass.env" .Values.env | indent 12 }}
           {{- with .Values.envSecretName }}
           envFrom:
@@ -129,9 +153,23 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
+            {{- if $oidc.issuer }}
+            - { name: oidc, mountPath: /oidc, readOnly: true }
+            {{- end }}
             {{- include "shardglass.credentialMounts" . | nindent 12 }}
       volumes:
         - { name: tmp, emptyDir: {} }
+        {{- if $oidc.issuer }}
+        # Optional, so that a wrong name stops only the sign-in.
+        - name: oidc
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: { name: {{ quote $oidc.secretName }}, optional: true }
+              {{- with $oidc.caConfigMapName }}
+              - configMap: { name: {{ quote . }}, optional: true }
+              {{- end }}
+        {{- end }}
         {{- include "shardglass.credentialVolumes" (dict "root" . "isOptional" false) | nindent 8 }}
   volumeClaimTemplates:
     - apiVersion: v1
