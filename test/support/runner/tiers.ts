@@ -87,6 +87,7 @@ export const CI: readonly string[] = [
   'test/dashboard/keyspaces.test.ts',
   'test/dashboard/links.test.ts',
   'test/dashboard/settings.test.ts',
+  'test/dashboard/sign-in.test.ts',
   'test/dashboard/tenants.test.ts',
   'test/dashboard/what-changed.test.ts',
   'test/dashboard/network.test.ts',
@@ -295,6 +296,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/machines/planned-work.test.ts',
     'test/cluster/observers/double-clicks.test.ts',
     'test/cluster/observers/lost-majority.test.ts',
+    'test/cluster/observers/sign-in.test.ts',
     'test/cluster/observers/survival.test.ts',
   ],
   upgrades: [
