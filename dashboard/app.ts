@@ -6,6 +6,7 @@ import { TrieRouter } from 'hono/router/trie-router'
 import { json, urlOf } from './exchange.ts'
 import { LiveStreams } from './live.ts'
 import { actionRoutes } from './routes/actions.tsx'
+import { notingAddress, scriptExportRoutes, sessionExportRoutes } from './routes/audit-log.ts'
 import type { DashboardOptions, Env, Site } from './routes/context.ts'
 import { knownMethod, loggedIn, ownHost, ownOrigin } from './routes/guards.ts'
 import { ownHeaders, securityHeaders } from './routes/headers.ts'
@@ -47,9 +48,9 @@ function appOf(site: Site): Hono<Env> {
     router: new TrieRouter(),
     getPath: raw => urlOf(raw, cookie.base).replace(/\?.*$/s, ''),
   })
-  app.use(securityHeaders, ownHeaders(cookie.base))
-  // Prometheus bypasses the proxy, so its Host is not checked. The route ignores cookies.
-  app.route('/', metricsRoutes(site))
+  app.use(securityHeaders, ownHeaders(cookie.base), notingAddress(site))
+  // Prometheus and scripts bypass the proxy, so their Host is not checked. The routes ignore cookies.
+  app.route('/', metricsRoutes(site)).route('/', scriptExportRoutes(site))
   if (site.partnerRoutes !== undefined) app.route('/', site.partnerRoutes)
 
   app.use(ownHost(site), knownMethod(site), ownOrigin(site))
@@ -66,7 +67,7 @@ function appOf(site: Site): Hono<Env> {
   app.route('/', statusRoutes(site))
 
   app.use(loggedIn(site), localTimes(site), usableLinks(site))
-  app.route('/', timeZoneRoutes(site))
+  app.route('/', timeZoneRoutes(site)).route('/', sessionExportRoutes(site))
   const pages = pageRoutes(site)
   const actions = actionRoutes(site).route('/', logoutRoutes(site))
   app.route('/', pages).route('/', actions)

@@ -8,7 +8,7 @@ import { Connections } from '../server/client/connection/connections.ts'
 import { createOnce } from '../server/credentials/secrets.ts'
 import { followArchive } from '../server/credentials/services-file.ts'
 import { newShared } from '../server/http/exchange.ts'
-import type { Auth } from '../server/http/gate/auth.ts'
+import { type Auth, createAuth } from '../server/http/gate/auth.ts'
 import { listenerOf } from '../server/http/listener.ts'
 import type { HttpServerOptions } from '../server/http/server.ts'
 import type { Log } from '../server/process/log.ts'
@@ -28,6 +28,7 @@ import { KeyExports } from './model/key-export.ts'
 import { WrittenSlots } from './model/written-slots.ts'
 import type { Options } from './options.ts'
 import { ACTIONS, PAGES } from './pages.ts'
+import { ActCollector } from './recorder/act-collector.ts'
 import { ReaderToken } from './recorder/reader-token.ts'
 import { createRecording } from './recorder/recording.ts'
 import { Clients, type Services } from './services.ts'
@@ -98,8 +99,17 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     ...source,
   })
   const audit = new Audit(join(options.data, 'audit.jsonl'), nowMs)
-  const recording = createRecording({
+  const connections = new Connections({ perNode: 4 })
+  const actCollector = new ActCollector({
     audit,
+    shardmasters: options.source === undefined ? currentShardmasters : () => [],
+    credential: () => peerTokens?.()[0] ?? sessions.readingToken('admin'),
+    connections,
+    nowMs,
+    onFault,
+  })
+  const recording = createRecording({
+    actCollector,
     tokens: options.clusterTokens ?? (() => []),
     folder: join(options.data, 'history'),
     reader,
@@ -112,7 +122,6 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     onFault,
     log,
   })
-  const connections = new Connections({ perNode: 4 })
   const services: Services = {
     reader,
     recorder: recording.recorder,
@@ -125,12 +134,15 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     keyExports: new KeyExports(),
     keyNodes: nodes.map(({ url }) => url).filter(url => !shardmasters.includes(url)),
     audit,
+    actCollector,
     defragmenter: new Defragmenter(audit, onFault),
     written: new WrittenSlots(),
     grafana: options.grafana,
   }
+  // It accepts no token, and only signs and checks the addresses of visitors.
+  const forwarders = createAuth({ tokens: [], peerTokens: partners?.peerTokens ?? (() => []) })
   const pairing =
-    partners && new Pairing({ ...services, ...partners, auth, sessions, log, onFault })
+    partners && new Pairing({ ...services, ...partners, auth: forwarders, sessions, log, onFault })
   const address = new URL(advertise)
   const hasArchive = Boolean(options.archive ?? options.servicesFile)
   const receivers: ReceiverOptions =
@@ -145,6 +157,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     signIn: signIn ?? null,
     tracer,
     auth,
+    forwarders,
     services,
     sessions,
     pages: PAGES,

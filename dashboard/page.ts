@@ -18,6 +18,8 @@ export type PageContext = {
   readonly query: URLSearchParams
   /** Whether htmx shows the response inside another page. */
   readonly isInPlace: boolean
+  /** The name of the viewer's time zone. */
+  readonly zone?: string
   /** Whether the page's JSON form is asked for. */
   readonly isJson?: boolean
   /** The W3C traceparent of an action's span, if the action is traced. */

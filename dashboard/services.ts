@@ -12,6 +12,7 @@ import type { FolderMeter } from './model/folder-sizes.ts'
 import type { Guide } from './model/guide.ts'
 import type { KeyExports } from './model/key-export.ts'
 import type { WrittenSlots } from './model/written-slots.ts'
+import type { ActCollector } from './recorder/act-collector.ts'
 import type { Recorder } from './recorder/recorder.ts'
 
 export type Services = {
@@ -27,6 +28,7 @@ export type Services = {
   /** Base URLs of shardkv nodes from the flags, for tokens that may not read the configuration. */
   readonly keyNodes: readonly string[]
   readonly audit: Audit
+  readonly actCollector: ActCollector
   readonly defragmenter: Defragmenter
   readonly written: WrittenSlots
   readonly nowMs: () => number

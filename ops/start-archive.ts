@@ -80,6 +80,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     archive,
     version,
     auth: tokens.auth,
+    acts: { recorder: follower.acts, name: 'archive' },
     onFault,
     ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
     nowMs: Date.now,

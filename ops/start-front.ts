@@ -81,6 +81,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     ...accessOf(tokens, catalog, members),
     members,
     version: options.etcdVersion,
+    acts: follower.acts,
     log,
   })
   own = urlAt(front.port)

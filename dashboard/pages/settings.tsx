@@ -55,7 +55,7 @@ export const settings = page<SettingsModel>({
 })
 
 async function modelOf({ services, session, query }: PageContext): Promise<SettingsModel> {
-  const view = await services.reader.current()
+  const [view] = await Promise.all([services.reader.current(), services.actCollector.collect()])
   const store = services.clients.of(session.token).shardmasters.tokens
   const tokens = await store.list({ timeoutMs: LIST_MS }).catch(error => {
     if (!(error instanceof ShardglassError)) throw error
@@ -82,7 +82,7 @@ async function modelOf({ services, session, query }: PageContext): Promise<Setti
     hasUsage: usage.since !== null,
     usageNote: memoryText(usage, at),
     tokensError: typeof tokens === 'string' ? tokens : null,
-    audit: auditLogOf(services.audit, query),
+    audit: auditLogOf(services.audit, query, at),
     lastBackup: lastBackupOf(view.nodes),
     isBackupUnknown: !hasHeardShardmaster(view.nodes),
   }
@@ -128,7 +128,7 @@ function Settings({ model, context, created, problem, draft }: SettingsProps) {
         />
         <ReportPanel session={session} />
       </div>
-      <AuditLogPanel log={model.audit} query={query} />
+      <AuditLogPanel log={model.audit} query={query} zone={context.zone} />
     </>
   )
 }

@@ -1,6 +1,6 @@
 // `GET /metrics` of the dashboard: the prober's results and the recorder's state.
 
-import { type Auth, type Caller, roleProblem } from '../../server/http/gate/auth.ts'
+import { type Auth, type Caller, type Role, roleProblem } from '../../server/http/gate/auth.ts'
 import { problem, problemResponse } from '../../server/http/gate/problem.ts'
 import {
   createRegistry,
@@ -51,12 +51,12 @@ export function ownMetrics(
   return createRegistry('dashboard', sources, { isBare: true })
 }
 
-/** Null if the caller has a bearer token with the monitor role, which a scrape of a node needs too. */
-export function refusalOfMonitor(auth: Auth, caller: Caller): Response | null {
+/** Null if the caller has a bearer token with the role, and without a prefix. */
+export function refusalOfBearer(auth: Auth, caller: Caller, role: Role): Response | null {
   const grant = auth.authenticate(caller)
   const restricted = () => problem('forbidden', 'the token is restricted to a key prefix')
   const refusal =
-    'code' in grant ? grant : grant.rights === null ? roleProblem(grant, 'monitor') : restricted()
+    'code' in grant ? grant : grant.rights === null ? roleProblem(grant, role) : restricted()
   if (refusal === null) return null
   const { status, headers, body } = problemResponse(refusal, false)
   const response = new Response(body, { status })

@@ -2,9 +2,9 @@
 
 import type { TokenEntry } from '../../server/base/tokens.ts'
 import type { MetricRegistry } from '../../server/telemetry/metrics/metric-registry.ts'
-import type { Audit } from '../auth/audit.ts'
 import { groupsOf } from '../model/groups.ts'
 import { HostBatches } from '../model/host-batches.ts'
+import type { ActCollector } from './act-collector.ts'
 import { type OwnFacts, ownMetrics } from './own-metrics.ts'
 import { Prober } from './prober.ts'
 import { Recorder, type RecorderOptions } from './recorder.ts'
@@ -23,7 +23,7 @@ type RecordingOptions = Omit<RecorderOptions, 'prober'> &
     readonly isProbing: boolean
     /** The cluster's tokens; the same array until they change. */
     readonly tokens: () => readonly TokenEntry[]
-    readonly audit: Audit
+    readonly actCollector: ActCollector
     readonly onFault: (error: unknown) => void
   }
 
@@ -76,18 +76,14 @@ export function createRecording(options: RecordingOptions): Recording {
   }
 }
 
-/** Returns the step of a poll that records changes of tokens and the agents' log lines. */
-function collector({ reader, tokens, audit, nowMs, onFault }: RecordingOptions) {
+/** Returns the step of a poll that records changes of tokens, acts, and the agents' log lines. */
+function collector({ reader, tokens, actCollector, nowMs }: RecordingOptions) {
   let noted: readonly TokenEntry[] = []
   return async ({ eventLog: log, logs }: Recorder, token: string): Promise<void> => {
     const all = tokens()
-    if (all.length > 0 && all !== noted) {
-      noted = all
-      const saving = noteTokens(all, { log, audit, now: nowMs() }).catch(onFault)
-      void saving.then(isSaved => {
-        if (!isSaved) noted = []
-      })
-    }
+    if (all !== noted) noteTokens(all, log, nowMs())
+    noted = all
+    actCollector.poll()
     await logs.poll(reader.fleet, (url, cursor) => reader.logged(url, cursor, token))
   }
 }

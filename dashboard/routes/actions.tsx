@@ -10,6 +10,7 @@ import { type Action, type Download, errorText, type Outcome, type PageContext }
 import { Following } from '../views/change-editor.tsx'
 import { Retry } from '../views/failure.tsx'
 import { markup, rendered } from '../views/html.ts'
+import { notingRefusal } from './audit-log.ts'
 import { type Env, type Request, routeOf, type Site } from './context.ts'
 import { download } from './download.ts'
 import { ownForm, permitted } from './guards.ts'
@@ -21,6 +22,7 @@ export function actionRoutes(site: Site): Hono<Env> {
   for (const action of site.actions) {
     app.post(
       routeOf(action.path),
+      notingRefusal(site, action),
       permitted(site, action),
       ownForm(site, action.bytesMax),
       request => site.submissions.once(request, request.var.form, () => act(site, action, request)),

@@ -21,6 +21,8 @@ import type { Submissions } from './submissions.ts'
 
 export type DashboardOptions = {
   readonly auth: Auth
+  /** Checks a visitor's address that another process of the cluster has passed on. */
+  readonly forwarders: Pick<Auth, 'signedAddress'>
   readonly services: Services
   readonly sessions: Sessions
   readonly pages: readonly AnyPage[]

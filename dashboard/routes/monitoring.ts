@@ -4,7 +4,7 @@ import { type Context, Hono } from 'hono'
 import { CHANGES_PATH } from '../../ops/monitoring/health/recorded.ts'
 import { CONTENT_TYPES } from '../../server/telemetry/metrics/metric-registry.ts'
 import { json } from '../exchange.ts'
-import { refusalOfMonitor } from '../recorder/own-metrics.ts'
+import { refusalOfBearer } from '../recorder/own-metrics.ts'
 import { STATUS_WORDS } from '../views/status.tsx'
 import { type Env, remoteAddressOf, type Site } from './context.ts'
 import { loggedIn, permitted } from './guards.ts'
@@ -12,11 +12,15 @@ import { loggedIn, permitted } from './guards.ts'
 /** `/metrics`, and the recorded findings for `shardctl health`. Both take a bearer token. */
 export function metricsRoutes({ metrics, auth, services }: Site): Hono<Env> {
   const refusalOf = (request: Context<Env>): Response | null =>
-    refusalOfMonitor(auth, {
-      authorization: request.req.header('authorization'),
-      remoteAddress: remoteAddressOf(request),
-      connection: null,
-    })
+    refusalOfBearer(
+      auth,
+      {
+        authorization: request.req.header('authorization'),
+        remoteAddress: remoteAddressOf(request),
+        connection: null,
+      },
+      'monitor',
+    )
   const headers = { 'content-type': CONTENT_TYPES.text }
   return new Hono<Env>()
     .get(

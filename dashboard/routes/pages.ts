@@ -72,6 +72,7 @@ function visitOf(site: Site, request: Request, page: AnyPage): Visit {
     query,
     isInPlace: isInPlace(request.req.raw),
     isJson: path.endsWith('.json'),
+    zone: request.var.zone.name,
   }
   return { site, request, page, context, url: path.replace(/\/-\/[a-z]+$/, '') + search }
 }

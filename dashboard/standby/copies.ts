@@ -3,7 +3,8 @@
 
 import { createHash, randomUUID } from 'node:crypto'
 import * as z from 'zod'
-import { AUDIT_ENTRY, type Audit } from '../auth/audit.ts'
+import { ACT_LINE } from '../../server/process/act-line.ts'
+import type { Audit } from '../auth/audit.ts'
 import { LOGIN, type Sessions } from '../auth/session.ts'
 import { BASELINE } from '../recorder/changes.ts'
 import { EVENT } from '../recorder/event-log.ts'
@@ -31,7 +32,7 @@ export const COPY = z.object({
   cursor: CURSOR,
   hasMore: z.boolean(),
   logins: readable(LOGIN.loose()),
-  audit: readable(AUDIT_ENTRY),
+  audit: readable(ACT_LINE),
   events: readable(EVENT.loose()),
   baseline: BASELINE.nullable().catch(null),
   latest: readable(SAMPLE.loose()),

@@ -1,6 +1,7 @@
 // One run of shardctl: parses the arguments, runs the command, and gives the exit code.
 
 import { type Command, CommanderError } from 'commander'
+import { currentActTag, newActTag } from '../../server/client/connection/act-tag.ts'
 import { withOwnDefaults } from '../../server/client/connection/defaults.ts'
 import { type Call, invocation, invoke } from '../../server/process/invocation.ts'
 import { codeAfterOutput, OutputClosed, watchOutput } from '../../server/process/standard-output.ts'
@@ -40,7 +41,11 @@ export function sayUnwritten(detail: string): void {
 }
 
 /** Runs the command of the current invocation. */
-export async function main(): Promise<number> {
+export function main(): Promise<number> {
+  return currentActTag.run(newActTag(), runArguments)
+}
+
+async function runArguments(): Promise<number> {
   const { args, env } = invocation()
   const isJson = isJsonWanted()
   // An empty variable counts as unset.

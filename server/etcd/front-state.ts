@@ -7,6 +7,7 @@ import {
   KeyspaceClient,
 } from '../client/keyspaces/keyspace-client.ts'
 import type { Link } from '../client/keyspaces/link.ts'
+import type { ActRecorder } from '../http/acts/recorder.ts'
 import { type Meter, Meters } from '../http/gate/meters.ts'
 import { machineMemory } from '../process/cgroup.ts'
 import { describe } from '../process/lifecycle.ts'
@@ -36,6 +37,8 @@ export type FrontStateOptions = {
   readonly version?: string
   /** The memory of which the front's budget is a part. Default: the machine's. */
   readonly memoryBytes?: number
+  /** Gets the snapshots, for the audit log. */
+  readonly acts?: ActRecorder
   readonly log: Log
 }
 

@@ -6,12 +6,14 @@ import { STATUS_CODES } from 'node:http'
 import { REQUEST_TIMEOUT_MS_MAX } from '../base/limits.ts'
 import { parseRetried, RETRIED_HEADER, retriesIn } from '../client/calls/retry-report.ts'
 import type { CallTrace } from '../client/trace/callers.ts'
-import type { Fields } from '../process/log.ts'
-import type { Act, OnAct } from './acts.ts'
+import { isAdministrative, rowOf } from './acts/catalog.ts'
+import type { Act } from './acts/recorder.ts'
+import { type ActSink, RequestActs } from './acts/request-acts.ts'
 import type { Outcomes } from './clients/client-report.ts'
 import { classOf, type Ending } from './clients/endings.ts'
 import {
   type Auth,
+  BACKUP_GRANT,
   type Caller,
   FORWARDED_FOR,
   type Grant,
@@ -134,6 +136,7 @@ export abstract class Exchange implements Caller {
   /** Set if the request's span is kept. */
   private httpFacts: HttpFacts | null = null
   private knownChildTrace: CallTrace | null = null
+  private acts: RequestActs | null = null
 
   constructor(shared: ExchangeShared, method: string, target: string) {
     const { path, query } = splitTarget(target)
@@ -200,14 +203,35 @@ export abstract class Exchange implements Caller {
     if (this.op !== 'other') this.shared.traffic.clients.note(this, ending)
   }
 
-  /** Logs that the request's client has done this. */
-  record(act: Act, fields: Fields = {}): void {
-    const actor = this.grant?.name ?? ''
-    this.shared.onAct?.(act, { actor, address: this.remoteAddress, ...fields })
+  /** Puts an act that the catalog cannot describe into the audit log. Call it before the act runs. */
+  record(act: Act): void {
+    this.openActs()?.begin(act)
   }
 
-  /** Sends the response, adding CORS headers. Must be called exactly once. */
+  /** Receives the request's JSON body, from which the audit log may take fields. */
+  onJson(body: object): void {
+    if (this.route !== null && isAdministrative(this.route)) this.openActs()?.onBody({ ...body })
+  }
+
+  /** Null for the cluster's own traffic. */
+  private openActs(): RequestActs | null {
+    const { route, grant, shared } = this
+    if (route === null || shared.acts === undefined) return null
+    if (grant === PEER_GRANT || grant === BACKUP_GRANT) return null
+    this.acts ??= new RequestActs(this, shared.acts, rowOf(route))
+    return this.acts
+  }
+
+  /** Sends the response, once the audit log has the request's acts. Must be called exactly once. */
   respond(result: HttpResponse | Problem): void {
+    const acts = this.route !== null && isAdministrative(this.route) ? this.openActs() : this.acts
+    const storing = acts?.end(result)
+    if (!storing) return this.respondNow(result)
+    storing.then(() => this.respondNow(result)).catch(error => this.fail(error))
+  }
+
+  /** Sends the response, adding CORS headers. */
+  private respondNow(result: HttpResponse | Problem): void {
     const plain = 'code' in result ? this.responseOf(result) : result
     const offered = this.summarize === null ? this.withDefaultSpan(plain) : plain
     const response = this.withRejectionSpan(offered)
@@ -435,7 +459,8 @@ export type ExchangeShared = {
   readonly auth: Auth
   /** Receives errors that no handler expected. Must end the process on a broken invariant. */
   readonly onFault: (error: unknown) => void
-  readonly onAct: OnAct | undefined
+  /** Undefined on a port that has no administrative route. */
+  readonly acts: ActSink | undefined
   readonly cors: Cors
   /** Undefined if requests are not traced. */
   readonly trace: RequestTrace | undefined
@@ -454,7 +479,7 @@ export type SharedOptions = Pick<ExchangeShared, 'auth' | 'onFault'> & {
   /** Origins allowed by CORS, such as `https://app.example.org`; `*` for any. Default: none. */
   readonly corsOrigins?: readonly string[]
   readonly trace?: RequestTrace | undefined
-  readonly onAct?: OnAct
+  readonly acts?: ActSink
   /** The counters to update. Default: new ones that nothing reads. */
   readonly traffic?: Traffic
   readonly bodies?: ExchangeShared['bodies']
@@ -475,7 +500,7 @@ export function newShared(options: SharedOptions): ExchangeShared {
   return {
     auth,
     onFault,
-    onAct: options.onAct,
+    acts: options.acts,
     trace,
     traffic,
     responseTimeoutMs,

@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { anyText } from '../base/lenient-schema.ts'
 import { REASON_LENGTH_MAX } from '../base/limits.ts'
 import type { NodeStatus } from '../base/status.ts'
+import { STORE_WAIT_MS } from '../http/acts/recorder.ts'
 import type { Exchange, HttpResponse } from '../http/exchange.ts'
 import { type Problem, problem } from '../http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../http/route.ts'
@@ -151,4 +152,4 @@ const UNREACHED =
 const UNCONFIRMED =
   'the shardmasters may have decided the recovery, and did not respond: repeat the command'
 /** Time for the response to be sent before the process exits. */
-const RESPONSE_MS = 200
+const RESPONSE_MS = STORE_WAIT_MS + 200

@@ -3,6 +3,7 @@
 
 import { assert } from '../base/assert.ts'
 import type { FollowedPeerTokens } from '../credentials/peer-tokens.ts'
+import { ActRecorder, type Destination } from '../http/acts/recorder.ts'
 import { AcceptedTokens } from '../http/tokens/accepted-tokens.ts'
 import { TokenFollower } from '../http/tokens/token-follower.ts'
 import type { PeerTokens } from '../network/transport.ts'
@@ -16,6 +17,7 @@ type Following = { readonly follower: TokenFollower; readonly started: Promise<v
 export class HostCredentials {
   readonly peerTokens: PeerTokens
   readonly tokens: AcceptedTokens
+  readonly acts: ActRecorder
   private readonly log: Log
   private readonly replicas = new Set<Replica>()
   /** Null without replicas. */
@@ -26,6 +28,9 @@ export class HostCredentials {
     this.peerTokens = peerTokens
     this.tokens = new AcceptedTokens(tokensFile, peerTokens, host)
     host.onAbort(() => this.tokens.stop())
+    this.acts = new ActRecorder(this.tokens)
+    this.acts.start(this.destination)
+    host.onAbort(() => this.acts.stop())
   }
 
   /** Call it once the data directory is locked. Resolves after first attempts to fetch and save. */
@@ -50,15 +55,21 @@ export class HostCredentials {
     this.following = null
   }
 
+  private get destination(): Destination {
+    return {
+      shardmasters: () => [...this.replicas].flatMap(({ addresses }) => addresses.of(0) ?? []),
+      credential: () => this.peerTokens()[0],
+      log: this.log,
+    }
+  }
+
   private follow({ options }: Replica): Following {
     const follower = new TokenFollower({
       names: () => [...this.replicas].map(one => `${one.gid}/${one.options.replica}`),
       cluster: options.cluster,
       usesArchive: options.archive !== undefined || options.servicesFile !== undefined,
       tokens: this.tokens,
-      shardmasters: () => [...this.replicas].flatMap(({ addresses }) => addresses.of(0) ?? []),
-      credential: () => this.peerTokens()[0],
-      log: this.log,
+      ...this.destination,
     })
     return { follower, started: follower.start() }
   }

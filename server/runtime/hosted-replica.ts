@@ -23,7 +23,6 @@ import { commit, version } from '../process/version.ts'
 import { createReplica, type GroupReplica } from '../replica/replica.ts'
 import { DISK_REPORT_EVERY_MS } from '../shardmaster/balancer/messages.ts'
 import { shardmasterCalls } from '../shardmaster/calls.ts'
-import { actLines } from '../telemetry/logs/act-lines.ts'
 import { eventLines } from '../telemetry/logs/event-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { type EventSink, fanOut } from '../telemetry/telemetry.ts'
@@ -425,7 +424,7 @@ export class HostedReplica<Request, Reply> {
       shared: newShared({
         auth,
         onFault,
-        onAct: actLines(this.process.run.log),
+        acts: { recorder: this.process.acts, name: options.name },
         traffic,
         trace: tracing?.requests,
         bodies: host.bodies,

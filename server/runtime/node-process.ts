@@ -3,6 +3,7 @@
 
 import { assert } from '../base/assert.ts'
 import { followRetiredTokens } from '../credentials/peer-tokens.ts'
+import type { ActRecorder } from '../http/acts/recorder.ts'
 import type { Auth } from '../http/gate/auth.ts'
 import { type HttpServer, type HttpServerOptions, listen } from '../http/server.ts'
 import { Traffic } from '../http/traffic.ts'
@@ -39,6 +40,7 @@ export class NodeProcess {
   readonly run: NodeRun
   readonly host: Host
   readonly auth: Auth
+  readonly acts: ActRecorder
   readonly peerTokens: PeerTokens
   /** Logs changes in the state of peers. */
   readonly peerLines: PeerLines
@@ -59,6 +61,7 @@ export class NodeProcess {
     this.credentials = host.credentialsFor(parts.options)
     this.peerTokens = this.credentials.peerTokens
     this.auth = this.credentials.tokens.auth
+    this.acts = this.credentials.acts
     this.peerLines = peerLines(run.log, undefined, parts.options.machineId !== undefined)
     const traffic = new Traffic(parts.gid, host.responses, host.traffics)
     run.onAbort(() => host.traffics.delete(traffic))

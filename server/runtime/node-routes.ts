@@ -1,6 +1,7 @@
 // The route tables of the two kinds of node. A process builds its table once, whatever replicas it
 // runs, and each route takes what it needs from the entry of its request.
 
+import { actRoutes, type WithActStore } from '../http/acts/routes.ts'
 import type { Entries, KvEntry } from '../http/entries.ts'
 import { hostReadsRoute } from '../http/host-reads.ts'
 import type { ResponseBudget } from '../http/responses/budget.ts'
@@ -57,7 +58,8 @@ export type ShardkvEntry = NodeEntry &
   }
 
 type ShardmasterEntry = NodeEntry &
-  ShardmasterRoutesOptions & { readonly tokens: TokenRoutesOptions }
+  ShardmasterRoutesOptions &
+  WithActStore & { readonly tokens: TokenRoutesOptions }
 
 export function shardkvTable(
   entries: Entries<ShardkvEntry>,
@@ -83,6 +85,7 @@ export function shardmasterTable(): RouteTable<ShardmasterEntry> {
     ...nodeRoutes(),
     ...tokenRoutes(),
     ...limitRoutes(),
+    ...actRoutes(),
   ]
   return nodeTable(routes, 'shardmaster')
 }

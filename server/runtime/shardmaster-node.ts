@@ -5,6 +5,7 @@ import { frontsNeededUntil } from '../base/tokens.ts'
 import { isTrialCluster } from '../base/trial-cluster.ts'
 import { Numbering } from '../client/calls/numbering.ts'
 import { followShardmasters } from '../credentials/services-file.ts'
+import { ActStore } from '../http/acts/store.ts'
 import { appOf } from '../http/app.ts'
 import { LANE_OUTSTANDING_MAX } from '../http/gate/bounds.ts'
 import { createShardmasterGateway } from '../http/routes/shardmaster-routes.ts'
@@ -109,6 +110,7 @@ export async function startShardmaster(
           backend: gatewayOptions.backend,
           numbering: new Numbering(LANE_OUTSTANDING_MAX),
           tokens: { cluster, roster, gateway, config },
+          actStore: new ActStore(options.storage === 'disk' ? options.data : undefined),
           probeAgent: url => probeAgent(url, options),
         })
       },

@@ -3,7 +3,6 @@ import { serve } from '@hono/node-server'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { incidentsOf } from '../../dashboard/model/incidents.ts'
-import { creationText } from '../../dashboard/recorder/token-changes.ts'
 import { LOG_PAGE, logPageFor } from '../../ops/cluster-state/logged-lines.ts'
 import { RecentLog } from '../../ops/machine/agent/recent-log.ts'
 import { ALERTS } from '../../ops/monitoring/alerts/alert-rules.ts'
@@ -18,7 +17,6 @@ import { clientList, steady } from '../support/dashboard/simulated-clients.ts'
 import { SimulatedDeployment } from '../support/dashboard/simulated-deployment.ts'
 import { fleetOf, machineOf } from '../support/dashboard/simulated-fleet.ts'
 import { simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
-import { until } from '../support/until.ts'
 
 const test = suite('incidents')
 const MINUTE = 60_000
@@ -184,26 +182,18 @@ test('a flood of log lines is bounded, and leaves room for an error', async () =
   assert.match(events[0].text, 'the disk is full')
 })
 
-test("every client's changes of tokens are in the audit log and the timeline, once", async () => {
+test("every client's changes of tokens are in the timeline, once", async () => {
   let tokens = []
   const more = { clusterTokens: () => tokens, ownToken: () => 'own' }
   const rig = stopping(new DashboardRig(undefined, null, [], undefined, more))
   const at = rig.nowMs
   const shop = { name: 'shop', role: 'writer', prefix: 'confidential/', created: { at, by: 'ann' } }
   const stock = { name: 'stock', role: 'reader', created: { at: at + 5, by: 'boss' } }
-  await rig.dashboard.services.audit.around('boss', creationText(stock), async () => {})
   tokens = [shop, stock]
   await rig.poll()
   tokens = [{ ...shop, revoked: { at: at + 9, by: 'bob' } }, stock]
   await rig.restart(1_000)
   await rig.poll()
-  await until('the line is written', () => rig.dashboard.services.audit.newest(9).length >= 3)
-  const lines = rig.dashboard.services.audit.newest(9).map(({ who, what }) => `${who}: ${what}`)
-  assert.equal(lines, [
-    'bob: revoke the token shop',
-    'ann: create the token shop with the role writer for a prefix',
-    'boss: create the token stock with the role reader',
-  ])
   assert.equal(
     (await json(rig, '/timeline.json?kind=token')).events.map(({ text }) => text),
     [

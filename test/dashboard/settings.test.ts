@@ -126,7 +126,7 @@ test('the audit log can be searched and read to its end', async () => {
   }))
   await audit.merge(entries.toReversed())
   const found = async (words: string) =>
-    (await rowsOf('Audit log', `/settings?audit=${words}`)).map(([, , what]) => what)
+    (await rowsOf('Audit log', `/settings?audit=${words}`)).map(([, , , what]) => what)
   const drains = entries.map(({ what }) => what)
   assert.deepEqual(
     await found('DRAIN+ann'),
@@ -134,11 +134,11 @@ test('the audit log can be searched and read to its end', async () => {
   )
   assert.deepEqual(await found('outcome+unknown'), ['drain m249'])
   assert.deepEqual(await found('drain'), drains)
-  assert.match(await get('/settings?audit=nobody'), /No entry has all these words/)
+  assert.match(await get('/settings?audit=nobody'), /No entry matches this search/)
   assert.doesNotMatch(await get('/settings?audit=nobody'), /Older entries/)
 })
 
-test('the audit log names the file that has older entries', async () => {
+test('the audit log says that its file has older entries', async () => {
   const other = new DashboardRig()
   try {
     const { path } = other.dashboard.services.audit
@@ -147,7 +147,7 @@ test('the audit log names the file that has older entries', async () => {
     await other.restart()
     Object.assign(other.dashboard.services.clients.of(TOKEN.admin).shardmasters, { tokens })
     const page = textOf(await (await other.get('/settings', await other.login(TOKEN.admin))).text())
-    assert.ok(page.includes(`Older entries are neither shown nor searched. They are in ${path}`))
+    assert.ok(page.includes('Older entries are only in the export.'))
     assert.match(page, / boss admin all never unknown /, 'no node reports the uses of tokens')
   } finally {
     await other.stop()

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { frontsNeededUntil } from '../../../server/base/tokens.ts'
 import { followPeerTokens } from '../../../server/credentials/peer-tokens.ts'
 import { isCode } from '../../../server/credentials/secrets.ts'
+import type { ActRecorder } from '../../../server/http/acts/recorder.ts'
 import { createApp } from '../../../server/http/app.ts'
 import { jsonResponse, type Route } from '../../../server/http/route.ts'
 import { healthRoutes } from '../../../server/http/routes/status-routes.ts'
@@ -48,6 +49,8 @@ export type AgentSetup = Pick<AgentOptions, 'memoryMib' | 'hasStaleCredentials'>
   readonly folder: string
   readonly machine: MachineFile
   readonly firstStart: FirstStartFile
+  /** It may hold the creation of the cluster already. */
+  readonly acts: ActRecorder
   /** Called before the agent starts. `routes` go on its port. */
   readonly attach: (
     agent: Agent,
@@ -124,6 +127,7 @@ export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<Runn
     },
     credential: peerToken,
     log,
+    acts: setup.acts,
   })
   run.defer(() => following.stop())
   const options: AgentOptions = {
@@ -141,7 +145,7 @@ export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<Runn
   const attached = await setup.attach(agent, options)
   run.defer(() => attached.stop())
   const routes = [...routesOf(agent), ...refoundingRoutes(options, agent), ...attached.routes]
-  const server = await listen(options, routes)
+  const server = await listen(options, routes, setup.acts)
   log('info', 'serving', { machine: machine.name, id: file.state.id })
   if (file.state.refusal !== null)
     log('error', 'the cluster has refused this machine', {
@@ -171,7 +175,7 @@ function followFrontNeed(tokens: AcceptedTokens): () => boolean {
   return () => Date.now() < until
 }
 
-function routesOf(agent: Agent): readonly Route[] {
+export function routesOf(agent: Agent): readonly Route[] {
   return [
     ...healthRoutes({
       summary: 'The machine follows current orders',
@@ -210,13 +214,18 @@ export async function prepareData(data: string, run: NodeRun): Promise<void> {
   if (missing > 0) await growReserve(data, missing).catch(warn)
 }
 
-async function listen(options: AgentOptions, routes: readonly Route[]): Promise<HttpServer> {
+async function listen(
+  options: AgentOptions,
+  routes: readonly Route[],
+  recorder: ActRecorder,
+): Promise<HttpServer> {
+  const acts = { recorder, name: options.machine.name }
   const address = listenAddress(options.machine, 'agent')
   const notFoundHint = `this is the agent's port, and clients use ${listenAddress(options.machine, 'api').port}`
   try {
     return await startHttpServer({
       ...address,
-      app: createApp({ ...options, notFoundHint }, routes),
+      app: createApp({ ...options, acts, notFoundHint }, routes),
       isPlainServed: false,
     })
   } catch (cause) {

@@ -7,6 +7,7 @@ import { Fifo } from '../../base/fifo.ts'
 import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import { ShardglassError } from '../problem.ts'
 import type { Carrier, Relays } from '../relay/relays.ts'
+import { ACT_HEADER, currentActTag } from './act-tag.ts'
 import type { ClientTls, PlainRule } from './connect.ts'
 import { connectionDefaults } from './defaults.ts'
 import { noResponse, RunningExchange } from './exchange.ts'
@@ -137,7 +138,8 @@ export class Connections {
   }
 
   /** Sends one request. Never rejects, and resolves after `timeoutMs` at the latest. */
-  exchange(base: string, request: Exchange, limits: ExchangeLimits): Promise<Answer> {
+  exchange(base: string, given: Exchange, limits: ExchangeLimits): Promise<Answer> {
+    const request = withActTag(given)
     const { relays } = this
     if (!relays?.covers(base)) return this.send(base, request, limits)
     let endsAt: number | undefined
@@ -387,6 +389,12 @@ export function failure(
   const reason = answer.cause instanceof TlsError ? 'tls' : answer.reason
   const code = answer.isFinal === true ? 'bad-request' : reason
   return new ShardglassError({ code, detail, outcome, cause: answer.cause })
+}
+
+function withActTag(request: Exchange): Exchange {
+  const tag = request.method === 'GET' ? undefined : currentActTag.getStore()
+  if (tag === undefined) return request
+  return { ...request, headers: { ...request.headers, [ACT_HEADER]: tag } }
 }
 
 async function refusalIn(texts: AsyncIterable<string>): Promise<string> {

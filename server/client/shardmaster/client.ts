@@ -35,6 +35,7 @@ import {
   untilDone,
 } from '../calls/retry.ts'
 import { timeHeaders } from '../calls/time-headers.ts'
+import { ACT_HEADER, newActTag } from '../connection/act-tag.ts'
 import { type AccessOptions, accessOf } from '../connection/client-access.ts'
 import { type Answer, Connections, type Exchange, failure } from '../connection/connections.ts'
 import type { Evidence } from '../connection/liveness.ts'
@@ -410,7 +411,10 @@ export class ShardmasterClient {
     const timeoutMs = options.timeoutMs ?? this.options.timeoutMs ?? REQUEST_TIMEOUT_MS
     const time = new CallTime(timeoutMs, options.signal)
     const tlsFailures = new Set<string>()
-    const sent = { ...request, headers }
+    const sent = {
+      ...request,
+      headers: isWrite ? { ...headers, [ACT_HEADER]: newActTag() } : headers,
+    }
     const copy = (): Exchange | null => {
       if (isWrite && headers['idempotency-key'] === undefined) return null
       time.mayHaveRun ||= isWrite

@@ -3,11 +3,12 @@
 
 import { isUtf8 } from 'node:buffer'
 import * as z from 'zod'
+import { isRecord } from '../../base/json.ts'
 import type { JsonSchema } from '../../base/schema.ts'
 import type { Exchange } from '../exchange.ts'
 import { JSON_DEPTH_MAX, JSON_MEMBERS_MAX } from './bounds.ts'
 import { encodingProblem } from './headers.ts'
-import { type Problem, problem } from './problem.ts'
+import { isProblem, type Problem, problem } from './problem.ts'
 
 /** The JSON Schema of what a zod schema accepts (`input`) or returns (`output`), for openapi.json. */
 export function jsonSchemaOf(schema: z.ZodType, io: 'input' | 'output' = 'input'): JsonSchema {
@@ -22,7 +23,9 @@ export async function readJson<T extends z.ZodType>(
   bytesMax: number,
 ): Promise<z.output<T> | Problem> {
   const rejection = jsonHeadersProblem(exchange)
-  return rejection ?? (await readBody(exchange, bytesMax, body => decodeJson(body, schema)))
+  const json = rejection ?? (await readBody(exchange, bytesMax, body => decodeJson(body, schema)))
+  if (isRecord(json) && !isProblem(json)) exchange.onJson(json)
+  return json
 }
 
 /** Reads a body of any kind. Resolves to what `decode` makes of it, or to a problem. */

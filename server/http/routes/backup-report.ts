@@ -54,11 +54,7 @@ export function backupReportRoutes<Served>(execute: Execute<Served>): readonly R
     async (exchange: Exchange, entry: Served) => {
       const body = await readJson(exchange, schema, CHANGE_BYTES_MAX)
       if (isProblem(body)) return body
-      const request = requestOf(body)
-      const response = await execute(entry, exchange, request)
-      if (request.type === 'backupJob' && request.alertAfterMs === null && !isProblem(response))
-        exchange.record('retireJob', { job: request.job })
-      return response
+      return execute(entry, exchange, requestOf(body))
     }
   return [
     {

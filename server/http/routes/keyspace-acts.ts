@@ -1,8 +1,11 @@
-// Records the administrative acts (../acts.ts) among a batch of calls on a keyspace.
+// Records the administrative acts among a batch of calls on a keyspace. Reads and writes of its keys
+// are none, whatever the token.
 
+import { DONE, REFUSED } from '../../process/act-line.ts'
 import type { Call } from '../../shardkv/keyspaces/calls.ts'
 import type { Verdict } from '../../shardkv/keyspaces/results.ts'
-import type { Act } from '../acts.ts'
+import { withFields } from '../acts/catalog.ts'
+import type { Act } from '../acts/recorder.ts'
 import type { Exchange } from '../exchange.ts'
 
 type Batch = {
@@ -10,39 +13,43 @@ type Batch = {
   /** As the caller gives it. */
   readonly name: string | undefined
   readonly calls: readonly Call[]
-  /** Null if the batch may have run, but its reply is lost. */
+  /** Null before the batch runs, and if it has failed as a whole. */
   readonly verdicts: readonly Verdict[] | null
 }
 
-export function recordActs(exchange: Exchange, { id, name, calls, verdicts }: Batch): void {
-  for (const [index, call] of calls.entries()) {
-    const act = actOf(call)
-    if (act === null || (verdicts !== null && verdicts[index] !== 'ok')) continue
-    exchange.record(act, {
-      keyspace: name ?? null,
-      id,
-      ...detailsOf(call),
-      ...(verdicts === null && { outcome: 'unknown' }),
-    })
+export function recordActs(exchange: Exchange, batch: Batch): void {
+  for (const [index, call] of batch.calls.entries()) {
+    const act = actOf(call, batch)
+    const verdict = batch.verdicts?.[index] ?? 'ok'
+    if (act === null) continue
+    exchange.record(verdict === 'ok' ? act : { ...act, result: REFUSED + verdict })
   }
 }
 
-function actOf(call: Call): Act | null {
-  if (call.type === 'configure') return call.creates ? 'createKeyspace' : 'setKeyspace'
-  if (call.type === 'drop') return 'deleteKeyspace'
-  if (call.type === 'endLoad') return 'endLoad'
-  if (call.type !== 'beginLoad') return null
-  return call.purpose === 'importing' ? 'beginImport' : 'beginRestore'
-}
-
-function detailsOf(call: Call): Readonly<Record<string, number>> {
-  if (call.type === 'beginLoad' && call.purpose === 'restoring') return { backupAt: call.asOf }
-  if (call.type !== 'configure') return {}
-  const { quota, retentionMs, txnOps, requestBytes } = call
-  return {
-    ...(quota !== null && { quota }),
-    ...(retentionMs !== null && { retentionMs }),
-    ...(txnOps && { maxTxnOps: txnOps }),
-    ...(requestBytes && { maxRequestBytes: requestBytes }),
+function actOf(call: Call, { id, name }: Batch): Act | null {
+  const text = (what: string, fields: object = {}): string =>
+    withFields(what, { name, id, ...fields })
+  // The first and the last step of a load share an entry.
+  const load = { isBulk: true, subject: `load ${id}` }
+  switch (call.type) {
+    case 'configure': {
+      const { quota, retentionMs, txnOps, requestBytes } = call
+      const what = call.creates ? 'create a keyspace' : 'change the settings of a keyspace'
+      return { what: text(what, { quota, retentionMs, txnOps, requestBytes }) }
+    }
+    case 'drop':
+      return { what: text('delete a keyspace') }
+    case 'compact':
+      return { what: text('compact a keyspace', { revision: call.revision }) }
+    case 'snapshot':
+      return { what: text('take a snapshot of a keyspace'), isBulk: true }
+    case 'beginLoad': {
+      const what = call.purpose === 'importing' ? 'import into a keyspace' : 'restore a keyspace'
+      return { ...load, what: text(what, { replaces: call.replaces, backupAt: call.asOf || null }) }
+    }
+    case 'endLoad':
+      return { ...load, what: text('finish loading a keyspace'), result: DONE }
+    default:
+      return null
   }
 }

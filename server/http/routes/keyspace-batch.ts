@@ -104,6 +104,7 @@ export function runBatch(options: KvRoutesOptions, exchange: Exchange, batch: Re
     exchange.operations = count
     exchange.batchCallers = batchCallersOf(exchange, count)
   }
+  if (exchange.grant !== PEER_GRANT) recordActs(exchange, { id, name, calls, verdicts: null })
   const { isDirect, deadlineMs, retryMs } = routing
   const tokenName = caller ?? routing.tokenName
   const callers = callersOf(exchange, count) ?? routing.callers
@@ -138,8 +139,7 @@ function responseOf(
   const location = options.describe(rowPrefix(id))
   const { shard, config, group } = location
   const verdicts = reply?.type === 'ok' ? verdictsIn(reply.value, count) : null
-  if (kind === 'write' && (verdicts !== null || !outcome.isDefinite))
-    recordActs(exchange, { id, name, calls, verdicts })
+  if (exchange.grant !== PEER_GRANT) recordActs(exchange, { id, name, calls, verdicts })
   const isDeferred = kind === 'renew' && reply?.type === 'ok' && reply.slot === NO_SLOT
   const hasFailed = verdicts?.includes('noSpace') ?? isFailed(reply, isDirect)
   const summarize = (): RequestSummary => {

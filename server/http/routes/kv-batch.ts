@@ -19,6 +19,7 @@ import {
   type BatchOp as OpOf,
   readBatchOps,
 } from '../../shardkv/wire/batch-form.ts'
+import { DELETE_PREFIX, RESTORE_KEYS } from '../acts/catalog.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { type Grant, keyProblem, roleProblem } from '../gate/auth.ts'
 import { NUMBER_MAX } from '../gate/bounds.ts'
@@ -82,7 +83,7 @@ async function handleBatch(
   const now = performance.now()
   const pacedAs = pacedKindOf(exchange)
   if (hasWrites && pacedAs !== undefined)
-    exchange.record(pacedAs === 'restore' ? 'restoreKeys' : 'deletePrefix')
+    exchange.record(pacedAs === 'restore' ? RESTORE_KEYS : DELETE_PREFIX)
   const batch = new BatchRun(paced(options, pacedAs, routing.deadlineMs), {
     isDirect: routing.isDirect,
     tokenName: routing.tokenName,

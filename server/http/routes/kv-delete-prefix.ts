@@ -5,6 +5,7 @@ import { textOf } from '../../base/bytes.ts'
 import { DELETE_KEYS_MAX, LIST_KEYS_MAX } from '../../base/limits.ts'
 import { listedAfter } from '../../shardkv/kv/list-order.ts'
 import type { ListedEntry } from '../../shardkv/wire/reply.ts'
+import { DELETE_PREFIX } from '../acts/catalog.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import {
   assignId,
@@ -50,7 +51,7 @@ async function handleDelete(
   if (isProblem(request)) return request
   const routing = routingOf(exchange)
   if (isProblem(routing)) return routing
-  exchange.record('deletePrefix')
+  exchange.record(DELETE_PREFIX)
   const response = await new Deletion(options, routing).run(request)
   const outcome = isProblem(response) ? response.code : 'ok'
   const headers = exchange.traced(outcome !== 'ok', () => {

@@ -16,6 +16,7 @@ import {
   restoreStatus,
 } from '../../shardkv/restore/batch.ts'
 import { singleReply } from '../../shardkv/wire/reply.ts'
+import { RESTORE_KEYS } from '../acts/catalog.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { encodingProblem, routingOf } from '../gate/headers.ts'
 import { readBody } from '../gate/json.ts'
@@ -59,6 +60,7 @@ async function load(options: KvRoutesOptions, exchange: Exchange): Promise<HttpR
   )
   if (isProblem(request)) return request
   collectAfter(request.entries.length)
+  if (request.upTo > request.after || request.clear.length > 0) exchange.record(RESTORE_KEYS)
   // Batches are large, so they are forwarded only for a client that cannot reach the leader.
   const isDirect = exchange.header('shardglass-direct') !== '0'
   const { reply, isDefinite } = await options.gateway.call(request, { ...routing, isDirect })

@@ -69,12 +69,7 @@ const set: Handler = async (options, exchange) => {
     .some(entry => entry.name === name && tokenState(entry, Date.now()) === 'valid')
   if (kind === 'token' && !isValid && Object.values(amounts).some(Boolean))
     return problem('not-found', `there is no valid token named ${name}`)
-  const response = await change(options, exchange, { op: 'limit', limits })
-  // A prefix is part of keys, which no log has.
-  const subject = kind === 'prefix' ? kind : `${kind} ${name}`
-  if (!isProblem(response))
-    exchange.record('setLimits', { subject, limits: JSON.stringify(amounts) })
-  return response
+  return change(options, exchange, { op: 'limit', limits })
 }
 
 function mistakeIn(limits: TenantLimits): string | null {

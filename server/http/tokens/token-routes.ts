@@ -18,6 +18,7 @@ import {
 } from '../../credentials/token-sync.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
 import { isFullAdmin, type TokenAction } from '../../shardmaster/tokens.ts'
+import { IMPORT_TOKENS } from '../acts/catalog.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { hashToken, newToken } from '../gate/auth.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
@@ -166,9 +167,7 @@ const importSome: Handler = async (options, exchange) => {
     const merged = await callLeader(options, exchange, { op: 'mergeLimits', list: body.limits })
     if (typeof merged !== 'number') return merged
   }
-  const response = await change(options, exchange, { op: 'merge', entries: body.entries })
-  if (!isProblem(response)) exchange.record('importTokens', { count: body.entries.length })
-  return response
+  return change(options, exchange, { op: 'merge', entries: body.entries })
 }
 
 const sync: Handler = async (options, exchange) => {
@@ -179,6 +178,8 @@ const sync: Handler = async (options, exchange) => {
     return problem('conflict', `this is the cluster ${options.cluster}: ${advice}`)
   }
   options.roster.report(request)
+  if (request.missing.length > 0 || request.laterLimits !== undefined)
+    exchange.record(IMPORT_TOKENS)
   // Respond with a stream: it ends on disconnect or shutdown, and is not counted as a slow request.
   const events = (signal: AbortSignal) => nextChange(options, request, signal)
   const headers = contentHeaders('application/json')

@@ -37,7 +37,7 @@ steps.add('a token that shardctl makes is in the audit log and the timeline', as
   const isListed = async () => (await read(cluster, 1, '/timeline.json?kind=token'))?.events.length
   await until('the timeline has it', isListed, PATIENCE_MS)
   const { audit } = await read(cluster, 1, '/settings.json')
-  assert.is(audit[0].what, 'create the token shop with the role writer')
+  assert.is(audit[0].what, 'create a token: name=shop role=writer')
 })
 
 steps.add('the deleted directories are named after their replicas have healed', async cluster => {

@@ -163,33 +163,29 @@ test('a backup brings keyspace tokens and their revocations to another cluster',
 const SAVED = join(folder, 'acts.backup')
 /** Each command that changes keyspaces or many keys, in an order that works, with its log lines. */
 const ACTS = [
-  ['keyspace create shop --quota 2MB', ['created a keyspace shop']],
-  ['keyspace set shop --retention 2h', ["changed a keyspace's settings shop"]],
-  ['keyspace credentials shop', ['created a token']],
+  ['keyspace create shop --quota 2MB', ['create a keyspace shop']],
+  ['keyspace set shop --retention 2h', ['change the settings of a keyspace shop']],
+  ['keyspace credentials shop', ['create a token shop']],
   ['keyspace list', []],
-  [`backup ${SAVED} --job nightly`, []],
+  [`backup ${SAVED} --job nightly`, ['back up the cluster', 'record a backup']],
   [`backup check ${SAVED}`, []],
-  ['backup record --job nightly', []],
+  ['backup record --job nightly', ['record a backup']],
   ['backup jobs', []],
-  ['backup retire nightly', ['retired a backup job']],
+  ['backup retire nightly', ['retire a backup job']],
   [
     `restore ${SAVED} --keyspace shop --yes`,
-    ['began a restore of a keyspace shop', 'finished the import or restore of a keyspace shop'],
+    ['restore a keyspace shop', 'finish loading a keyspace shop'],
   ],
   [
     `restore ${SAVED} --keyspace shop --as copy --yes`,
-    [
-      'created a keyspace copy',
-      'began a restore of a keyspace copy',
-      'finished the import or restore of a keyspace copy',
-    ],
+    ['create a keyspace copy', 'restore a keyspace copy', 'finish loading a keyspace copy'],
   ],
-  ['del --prefix secret/ --yes', ['deleting the keys of a prefix']],
-  [`restore ${SAVED} --prefix secret/ --yes`, ['restoring keys']],
-  ['keyspace delete shop --yes', ['revoked a token', 'deleted a keyspace shop']],
+  ['del --prefix secret/ --yes', ['delete the keys with a prefix']],
+  [`restore ${SAVED} --prefix secret/ --yes`, ['restore keys from a backup']],
+  ['keyspace delete shop --yes', ['revoke a token shop', 'delete a keyspace shop']],
 ]
-/** Its lines are checked in keyspaces/import.test.ts, which has an etcd. */
-const ELSEWHERE = ['keyspace import']
+/** Checked in keyspaces/import.test.ts, which has an etcd, and in cluster/audit-log.test.ts. */
+const ELSEWHERE = ['keyspace import', 'backup schedule']
 
 test('each administrative act on data is logged with its token, and with no key', async () => {
   const own = await startFrontCluster({ groups: 1, replicas: 1 })
@@ -203,9 +199,10 @@ test('each administrative act on data is logged with its token, and with no key'
     })
     assert.is(code, 0, `${line}: ${err}`)
     assert.not.match(JSON.stringify(on.acts), 'secret/')
-    return on.acts
-      .filter(({ actor }) => actor === `ada${count}`)
-      .map(({ text, keyspace = '' }) => `${text} ${keyspace}`.trim())
+    const texts = on.acts
+      .filter(({ actor, event }) => actor === `ada${count}` && event === 'administered')
+      .map(({ what }) => what.replace(/: (?:name|step)=([a-z]+).*/, ' $1').split(':')[0])
+    return [...new Set(texts)]
   }
   let count = 0
   try {
@@ -213,9 +210,11 @@ test('each administrative act on data is logged with its token, and with no key'
     for (const [line, expected] of ACTS) assert.equal(await linesOf(line), expected, line)
     count = 100
     assert.equal(await linesOf(`restore ${SAVED}`, empty), [
-      'restore step decided',
-      "imported a backup's tokens",
-      'restore step decided',
+      'restore the cluster begin',
+      'restore keys from a backup',
+      'import tokens',
+      'restore the cluster finish',
+      'record a backup',
     ])
   } finally {
     await Promise.all([own.stop(), empty.stop()])

@@ -3,6 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assert } from '../../../../server/base/assert.ts'
+import type { ActSink } from '../../../../server/http/acts/request-acts.ts'
 import type { Auth } from '../../../../server/http/gate/auth.ts'
 import type { Route } from '../../../../server/http/route.ts'
 import type { HttpServer } from '../../../../server/http/server.ts'
@@ -35,6 +36,7 @@ export type AwaitOptions = {
   readonly join: readonly Pick<MachineAddress, 'host' | 'basePort'>[]
   /** Knows the admin token. */
   readonly auth: Auth
+  readonly acts: ActSink
   /** Derived from the secret alone, unlike the peer token. */
   readonly joinTokens: PeerTokens
   readonly secret: Pick<DerivedCredentials, 'record' | 'mayBeSuperseded' | 'onRevision'>
@@ -82,7 +84,7 @@ export async function awaitCluster(options: AwaitOptions): Promise<Membership> {
 }
 
 async function wait(parts: Parts, participant: Participant): Promise<void> {
-  const { self, auth, file, listed, log } = parts
+  const { self, auth, acts, file, listed, log } = parts
   let reason = NO_CLUSTER
   const onFault = (error: unknown): void =>
     log('error', 'a request failed unexpectedly', { error: describe(error) })
@@ -94,7 +96,7 @@ async function wait(parts: Parts, participant: Participant): Promise<void> {
   try {
     for (const port of ['agent', 'api'] as const) {
       const own = { address: listenAddress(self, port), routes: routes[port] }
-      servers.push(await openWaitingPort({ ...own, auth, onFault, reason: () => reason }))
+      servers.push(await openWaitingPort({ ...own, auth, acts, onFault, reason: () => reason }))
     }
     const hasCluster = async (): Promise<boolean> => {
       if (file.isStale) throw new DataChanged()

@@ -7,7 +7,7 @@ import type { Route } from '../../../../server/http/route.ts'
 import { healthRoutes } from '../../../../server/http/routes/status-routes.ts'
 import { type HttpServer, listen } from '../../../../server/http/server.ts'
 
-export type WaitingPortOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
+export type WaitingPortOptions = Pick<GateOptions, 'auth' | 'acts' | 'onFault'> & {
   readonly address: { readonly host: string; readonly port: number }
   readonly routes: readonly Route[]
   readonly reason: () => string

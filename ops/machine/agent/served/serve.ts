@@ -2,6 +2,7 @@
 // runs the agent there. No failed step is repeated: the exit stops a rollout at its first machine.
 
 import { resolve } from 'node:path'
+import { ActRecorder } from '../../../../server/http/acts/recorder.ts'
 import { AcceptedTokens } from '../../../../server/http/tokens/accepted-tokens.ts'
 import { memoryLimit } from '../../../../server/process/cgroup.ts'
 import { FILES, type MachineFile } from '../folder.ts'
@@ -51,6 +52,7 @@ async function start(
   await run.unlessStopped(beginMove(volume, self, { joinTokens, log: run.log }))
   const tokens = new AcceptedTokens(volume.at(FILES.tokens), () => [], run)
   run.defer(() => tokens.stop())
+  const acts = new ActRecorder(tokens)
   const membership = await run.unlessStopped(
     awaitCluster({
       ...{ self, lifecycle: run, auth: tokens.auth },
@@ -58,6 +60,7 @@ async function start(
       join: joinPlaces(options),
       joinTokens,
       secret: credentials,
+      acts: { recorder: acts, name: self.name },
     }),
   )
   tokens.stop()
@@ -75,6 +78,7 @@ async function start(
     folder,
     machine,
     firstStart,
+    acts,
     memoryMib: memoryLimit(),
     hasStaleCredentials: () => credentials.problem !== null,
     attach: async (agent, agentOptions) => {

@@ -93,10 +93,10 @@ for (const [release, path] of Object.entries(etcdReleases())) {
     assert.match(running.out, /^imported \d+ keys and 2 leases as of etcd's revision/)
     assert.deepEqual(
       rig.acts
-        .filter(({ keyspace }) => keyspace === 'default')
-        .map(({ act }) => act)
+        .filter(({ what }) => what?.includes('name=default'))
+        .map(({ what }) => what.split(':')[0])
         .slice(-2),
-      ['beginImport', 'endLoad'],
+      ['import into a keyspace', 'finish loading a keyspace'],
     )
     await assertEqual(etcd)
     const lease = await rig.etcd.call('LeaseTimeToLive', { ID: 2n ** 62n + 1n, keys: true })
