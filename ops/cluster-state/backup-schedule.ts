@@ -8,7 +8,7 @@ import {
   standingOn,
 } from '../../server/shardmaster/fleet/backup-schedule.ts'
 import { type FleetView, isSilent } from '../../server/shardmaster/fleet/view.ts'
-import { bytesText, durationText, plural } from './format.ts'
+import { bytesText, plural } from './format.ts'
 
 export type ScheduleStatus = BackupPlan & {
   /** `placing`: it has no machine that responds and has tried the bucket. */
@@ -87,10 +87,14 @@ export function settingsText(schedule: BackupSchedule): string {
     ? `encrypted to ${plural(recipients.length, 'key')}`
     : 'not encrypted'
   return [
-    `a cut every ${durationText(1000 * cutEveryMs)}`,
-    `a full backup every ${periodText(fullEveryMs)}`,
+    `a cut every ${intervalText(cutEveryMs)}`,
+    `a full backup every ${intervalText(fullEveryMs)}`,
     keepMs === undefined ? 'kept as before in that folder, or for 7 days' : kept,
     recipients === undefined ? "not encrypted unless the folder's earlier backups are" : keys,
     ...(bytesPerSecond === undefined ? [] : [`at most ${bytesText(bytesPerSecond)}/s`]),
   ].join(', ')
+}
+
+function intervalText(ms: number): string {
+  return ms % 1000 === 0 ? periodText(ms) : `${ms} ms`
 }
