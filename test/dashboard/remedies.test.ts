@@ -25,7 +25,7 @@ const SOURCES = [
 ]
 /** The dashboard has no page or form for these. `health` is run for the view of another machine. */
 const SHELL_ONLY =
-  /^shardctl (backup (FILE|--follow)|restore|abandon|health|machine override|limit (list|set\.))/
+  /^shardctl (backup (FILE|--follow|schedule)|restore|abandon|health|machine override|limit (list|set\.))/
 
 /** Each command with the words after it, and 1 in the place of each variable. */
 function mentions(): readonly string[] {

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import { suite } from 'uvu'
+import { SCHEDULE } from '../server/shardmaster/fleet/agents.ts'
 import { tabTo } from '../support/dashboard/browser.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { checkPages, inBrowser } from '../support/dashboard/rig-browser.ts'
@@ -120,6 +121,30 @@ async function previewed(path: string): Promise<() => Promise<Response>> {
   const fields = Object.fromEntries([...inputs].map(match => match.slice(1)))
   return () => post(/action="(.*?)"/.exec(html)[1], fields)
 }
+
+test('the Overview has the scheduled backup with its state, and warns if it fails', async () => {
+  const schedule = { ...SCHEDULE, keepMs: 720 * HOUR, recipients: ['age1x'] }
+  const backup = { schedule, pausedBy: null, revision: 1, changedAt: 0 }
+  const overviewWith = async (fields, ...standings) => {
+    rig.cluster.fleet = fleetOf(2, {
+      backup: { ...backup, ...fields },
+      backupHost: machineOf(1).id,
+    })
+    for (const [index, one] of standings.entries())
+      rig.cluster.fleet.machines[index].last.backup = { revision: 1, ...one }
+    rig.nowMs += 10_000
+    await rig.poll()
+    return textOf('/')
+  }
+  const denied = { state: 'failed', problem: `denied ${HOSTILE}` }
+  const running = await overviewWith({}, { state: 'running' }, denied)
+  assert.match(running, /reach back 6 d.*s3:\/\/acme\/prod run on m1 .*30 days, encrypted to 1 key/)
+  assert.match(running, /m2 cannot take over the backups: denied/)
+  assert.match(await overviewWith({}, denied, denied), /The backups to \S+ fail on m1: denied/)
+  assert.ok(!(await htmlOf('/')).includes(HOSTILE))
+  await checkPages(rig, ['/'])
+  assert.match(await overviewWith({ pausedBy: 'a restore' }), /are paused by a restore/)
+})
 
 test("Shards has the balancer's state, reason and own steps, and says if they are old", async () => {
   const text = await textOf('/shards/-/balancer')

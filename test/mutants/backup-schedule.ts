@@ -58,6 +58,21 @@ export const BACKUP_SCHEDULE_MUTANTS: readonly Mutant[] = [
     replace: 'this.isStopping',
     by: { file: 'test/ops/machine/agent/backup-runner.test.ts', test: 'saved orders' },
   },
+  // Its token has the least rights.
+  {
+    name: 'backup-token-is-admin',
+    file: 'server/http/gate/auth.ts',
+    find: "name: 'backup', role: 'backup'",
+    replace: "name: 'backup', role: 'admin'",
+    by: { file: 'test/server/http/gate/auth.test.ts', test: 'only makes backups' },
+  },
+  {
+    name: 'backup-token-without-certificate',
+    file: 'server/http/gate/gate.ts',
+    find: ' || grant === BACKUP_GRANT',
+    replace: '',
+    by: { file: 'test/server/tls/listener.test.ts', test: 'the peer token counts only with a' },
+  },
   // The setting survives the shardmasters, and stays out of the logs of released versions.
   {
     name: 'backup-removal-forgotten',

@@ -281,6 +281,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
   containers: [
     'test/cluster/machines/one-address.test.ts',
     'test/cluster/machines/rollout.test.ts',
+    'test/cluster/served/backups.test.ts',
     'test/cluster/served/boot.test.ts',
     'test/cluster/served/founding.test.ts',
     'test/cluster/served/fronts.test.ts',
@@ -300,6 +301,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/observers/survival.test.ts',
   ],
   upgrades: [
+    'test/releases/backup-schedule.test.ts',
     'test/releases/machines.test.ts',
     'test/releases/unfinished-upgrade.test.ts',
     'test/releases/upgrade.test.ts',

@@ -3,6 +3,7 @@ import * as assert from 'uvu/assert'
 import { Rights } from '../../../../server/base/rights.ts'
 import { decodeTokens } from '../../../../server/credentials/tokens-file.ts'
 import {
+  backupToken,
   createAuth,
   hashToken,
   keyProblem,
@@ -59,6 +60,16 @@ test("peers and clients cannot use each other's credential", () => {
   const alone = createAuth({ tokens: [], peerTokens: () => [] })
   assert.not(alone.isPeer(caller(TOKENS.peer)))
   assert.is(alone.peerProblem(caller(TOKENS.peer))?.code, 'unauthorized')
+})
+
+test("the scheduled backup's token only makes backups, and ends with its peer token", () => {
+  let peerTokens = ['new', 'old']
+  const auth = createAuth({ tokens: [], peerTokens: () => peerTokens })
+  const backup = caller(backupToken('old'), '10.0.0.1', {})
+  assert.equal(auth.authenticate(backup), { name: 'backup', role: 'backup', rights: null })
+  assert.not(auth.isPeer(backup))
+  peerTokens = ['new']
+  assert.is(auth.authenticate(backup).code, 'unauthorized')
 })
 
 test('roles include those below, and a prefix only its keys', () => {
