@@ -725,4 +725,41 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     replace: 'false',
     by: { file: 'test/server/etcd/visibility.test.ts', test: 'top and du show keyspaces' },
   },
+
+  // Only admins read the audit log, and nobody forges or floods it.
+  {
+    name: 'admin-writes-the-audit-log',
+    file: 'server/http/acts/routes.ts',
+    find: 'exchange.grant !== PEER_GRANT',
+    replace: 'false',
+    by: { file: 'test/cluster/audit-log.test.ts', test: 'an admin cannot write a line' },
+  },
+  {
+    name: 'any-token-exports-the-audit-log',
+    file: 'dashboard/routes/audit-log.ts',
+    find: "caller, 'admin')",
+    replace: "caller, 'reader')",
+    by: { file: 'test/dashboard/audit-log.test.ts', test: 'only an admin exports' },
+  },
+  {
+    name: 'any-session-exports-the-audit-log',
+    file: 'dashboard/routes/audit-log.ts',
+    find: "{ role: 'admin' }",
+    replace: "{ role: 'reader' }",
+    by: { file: 'test/dashboard/audit-log.test.ts', test: 'only an admin exports' },
+  },
+  {
+    name: 'visitor-address-believed-unsigned',
+    file: 'dashboard/routes/audit-log.ts',
+    find: 'forwarders.signedAddress(signed)',
+    replace: "signed.split(' ')[0]",
+    by: { file: 'test/dashboard/audit-log.test.ts', test: 'with a signed address' },
+  },
+  {
+    name: 'token-floods-the-audit-log',
+    file: 'server/http/acts/recorder.ts',
+    find: "standing !== 'admin' &&",
+    replace: 'false &&',
+    by: { file: 'test/cluster/audit-log.test.ts', test: 'cannot flood the log' },
+  },
 ]

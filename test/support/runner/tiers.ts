@@ -65,6 +65,7 @@ export const CI: readonly string[] = [
   'test/cluster/links/leader-links.test.ts',
   'test/cluster/links/vanished-clients.test.ts',
   'test/cluster/list.test.ts',
+  'test/cluster/audit-log.test.ts',
   'test/cluster/long-lived.test.ts',
   'test/cluster/moves.test.ts',
   'test/cluster/outcomes.test.ts',
@@ -295,6 +296,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
   imports: ['test/etcd/large-import.test.ts'],
   observers: [
     'test/cluster/machines/planned-work.test.ts',
+    'test/cluster/observers/audit-log.test.ts',
     'test/cluster/observers/double-clicks.test.ts',
     'test/cluster/observers/lost-majority.test.ts',
     'test/cluster/observers/sign-in.test.ts',
