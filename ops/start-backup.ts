@@ -2,6 +2,7 @@
 // (machine/agent/backup-runner.ts). The one argument is JSON. After a failure the process stays, so
 // that the agent can ask for the cause.
 
+import { currentActTag, newActTag } from '../server/client/connection/act-tag.ts'
 import { setProcessToken } from '../server/client/connection/connections.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { backupToken } from '../server/http/gate/auth.ts'
@@ -21,7 +22,8 @@ function start(lifecycle: Lifecycle): Promise<Running> {
   answerAgent(() => answer)
   // Nothing else keeps the process alive after a check or a failure.
   process.channel?.ref()
-  const ended = work(lifecycle).catch(error => {
+  // With one tag, the audit log has an entry a day instead of a stream of them.
+  const ended = currentActTag.run(newActTag(), work, lifecycle).catch(error => {
     if (stopping.signal.aborted) return
     const problem = error instanceof Error ? error.message : String(error)
     const text = task.mode === 'run' ? 'the backup has failed' : 'this machine cannot make backups'
