@@ -244,7 +244,7 @@ async function assertNoSecret(): Promise<void> {
       .map(({ parentPath, name }) => join(parentPath, name)),
   )
   const bytesOf = (paths: string[]) => paths.map(path => readOrEmpty(path))
-  const pages = ['/', '/machines', '/settings', '/timeline']
+  const pages = ['/', '/machines', '/settings', '/timeline', '/audit-log.jsonl']
   const places = {
     "the shardmasters' logs and stores": bytesOf(
       files.filter(path => path.includes('/data/shardmaster/')),

@@ -111,9 +111,10 @@ export class MachinesRun {
 
   private async drawnScenario(): Promise<void> {
     const { random } = this
-    if (this.site.options.backsUp) await this.scheduleBackups()
     if (this.site.options.balances) await this.startBalancer()
     else if (random.chance(0.25)) await this.rebootBriefly(random.pick(REBOOTS))
+    // After the reboot, which must move nothing: the backup does not wait for `repair after`.
+    if (this.site.options.backsUp) await this.scheduleBackups()
     const isOverlapping = random.chance(0.5)
     if (!isOverlapping) await this.disturb()
     await this.dieDuringMoves(isOverlapping)
