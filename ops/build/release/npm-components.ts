@@ -31,7 +31,7 @@ function componentIn(folder: string, location: string): Component {
     name,
     version,
     purl: `pkg:npm/${name.replace('@', '%40')}@${version}`,
-    license: declared,
+    license: declared.replace('BSD-0-Clause', '0BSD'), // htmx's name for it is not SPDX
     notices: files.toSorted().map(read),
     locations: [location],
     embedded: compiledInto(name, folder),
