@@ -65,9 +65,34 @@ export async function schedule(
   const read = async () => scheduleStatus(await session.shardmasters.machines(0))
   const status = await poll(read, isSettled, { intervalMs: POLL_MS, timeoutMs: WAIT_MS })
   if (status?.state !== 'failing' && status?.state !== 'placing') return showStatus(session, status)
+  const before = scheduleStatus(fleet)
+  if (status.state === 'failing' && isWorkingElsewhere(before, changes.url, status))
+    return putBack(session, before, status)
   const detail = `the schedule is set and the cluster keeps trying, but the backups ${stateText(status)}`
   sayFailure({ code: 'not-backed-up', outcome: 'unknown', detail }, session.isJson)
   return status.state === 'failing' ? CODE.refused : CODE.unavailable
+}
+
+/** Whether the backups had not failed until this command gave them the address that they have now. */
+function isWorkingElsewhere(
+  before: ScheduleStatus | null,
+  url: string | undefined,
+  now: ScheduleStatus,
+): before is ScheduleStatus {
+  const wasWorking = before !== null && before.state !== 'failing'
+  return wasWorking && now.schedule.url === url && before.schedule.url !== url
+}
+
+/** A typo in an address must not end the backups. */
+async function putBack(
+  session: Session,
+  { schedule }: ScheduleStatus,
+  failed: ScheduleStatus,
+): Promise<number> {
+  await session.shardmasters.changeMachines({ op: 'scheduleBackups', schedule, isRestored: false })
+  const detail = `the backups ${stateText(failed)}; so they go to ${schedule.url} again, as before`
+  sayFailure({ code: 'not-backed-up', outcome: 'not_applied', detail }, session.isJson)
+  return CODE.refused
 }
 
 function takesSchedules({ machines }: FleetView): boolean {

@@ -196,6 +196,14 @@ step('after its machine is killed, cuts go on within the time of a repair', asyn
   await writeAndCut()
 })
 
+step('a mistyped address does not replace a schedule that works', async () => {
+  const { code, err } = await schedule('s3://mistyped/prod', '--keep', '1h')
+  assert.equal(code, 4, err)
+  assert.match(err, new RegExp(`go to ${FOLDER} again`))
+  assert.match(`${(await schedule()).out}`, /kept for 30 days/)
+  await writeAndCut()
+})
+
 step('a restored copy has every key, and leaves the bucket alone until it is resumed', async () => {
   const identity = join(cluster.folder, 'backup.key')
   writeFileSync(identity, IDENTITY)

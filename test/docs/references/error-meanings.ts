@@ -66,7 +66,8 @@ export const SHARDCTL_MEANINGS = {
   'not-deleted': '`del --prefix` stopped part-way.',
   'not-imported': '`import` or `keyspace import` stopped; `detail` says how far it got.',
   incomplete: '`export --dir` or `backup --dir` has not saved all data of the directory: keep it.',
-  'not-backed-up': 'The schedule of backups is set, but no machine makes them yet.',
+  'not-backed-up':
+    'No machine makes the scheduled backups. The message says which schedule is set.',
   'not-recorded': 'The backup was made, but the shardmasters did not record it.',
   'not-restored': 'A restore was interrupted, and may have written some keys.',
   'not-empty':
