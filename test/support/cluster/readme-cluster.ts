@@ -8,6 +8,8 @@ import { loopbackHosting, ServedCluster, SHARDGLASS } from './served.ts'
 
 const SECTION = /^## Deploy it\n.*?^```sh\n(.*?)\n```/ms
 const LINES = SECTION.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))[1].split('\n')
+/** The lines before it unpack the archive, which test/ops/dist.test.ts builds and runs. */
+const FIRST = LINES.findIndex(line => line.startsWith('shardglass '))
 const SERVE = LINES.findIndex(line => line.startsWith('shardglass serve '))
 
 export class ReadmeCluster extends ServedCluster {
@@ -21,7 +23,7 @@ export class ReadmeCluster extends ServedCluster {
       mkdirSync(cluster.bin)
       symlinkSync(SHARDGLASS, join(cluster.bin, 'shardglass'))
       symlinkSync(join(ROOT, 'dist/ops/shardctl.js'), join(cluster.bin, 'shardctl'))
-      await cluster.onWorkstation(LINES.slice(0, SERVE))
+      await cluster.onWorkstation(LINES.slice(FIRST, SERVE))
       await cluster.startAll()
       await cluster.onWorkstation(LINES.slice(SERVE + 1))
       await cluster.settled()
