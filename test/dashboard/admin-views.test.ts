@@ -8,7 +8,7 @@ const test = suite('backup panel, token form and Audit page')
 test('the backup panel says when the next backup is due', () => {
   const shown = alertAfterMs => {
     const last = { at: 1_000, alertAfterMs, jobs: [{ name: 'a', at: 1_000, alertAfterMs }] }
-    return String(BackupPanel({ last, nowMs: 31_000 }))
+    return String(BackupPanel({ schedule: null, last, nowMs: 31_000 }))
   }
   assert.match(shown(40_000), /30 s ago.*due within 10 s.*00:00:01 UTC.*unknown/)
   assert.match(shown(10_000), 'overdue by 20 s')
@@ -22,7 +22,9 @@ test('the backup panel says when the next backup is due', () => {
     },
     { name: 'manual', at: 30_000, alertAfterMs: 0 },
   ]
-  const both = String(BackupPanel({ last: { at: 30_000, alertAfterMs: 1, jobs }, nowMs: 31_000 }))
+  const both = String(
+    BackupPanel({ schedule: null, last: { at: 30_000, alertAfterMs: 1, jobs }, nowMs: 31_000 }),
+  )
   assert.match(both, /follow.*30 s ago.*2 KiB.*overdue by 20 s.*manual.*no deadline/)
   assert.match(both, /reach back <b>31 s<.* The newest is 30 s old/)
   assert.not.match(both, 'Retire')

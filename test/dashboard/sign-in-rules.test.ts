@@ -77,7 +77,7 @@ test('a mistake is named, and never quotes what may be the secret', () => {
     [{ 'oidc-roles': 'admin=ops,raeder=dev' }, /ROLE=GROUP/],
     [{ 'oidc-roles': 'admin=' }, /ROLE=GROUP/],
     [{ 'oidc-roles': 'backup=ops' }, /ROLE=GROUP/],
-    [{ 'oidc-login-for': '2d' }, /1m to 24h/],
+    [{ 'oidc-login-for': '2d' }, /1min to 24h/],
     [{ 'oidc-client-secret-file': '~/s3cr3t' }, /must be a path/],
   ]
   for (const [flags, pattern] of cases) {

@@ -35,6 +35,7 @@ test('a rate is in MB without a unit, and MB are decimal', () => {
 const PROGRAM_FLAGS = {
   diskReserve: [{ 32: 32, 0: 0, '32MiB': 32, '2 GB': 2048, '512K': 0.5 }, ['2000TB', '5s'], 'MiB'],
   traceSlowMs: [{ 100: 100, 0.5: 0.5, '1.5s': 1500, '20ms': 20 }, ['5MB'], 'milliseconds'],
+  oidcLoginFor: [{ 60000: 60_000, '8h': 28_800_000 }, ['3600', '25h', '5MB'], 'milliseconds'],
   keepDays: [{ 7: 7, 0.5: 0.5, '36h': 1.5, '2w': 14 }, ['0', '0h', '101y', '6M', '2mo'], 'days'],
   keepBytes: [{ 33554432: 32 * MIB, '500MB': 500 * MIB, '16777216B': 16 * MIB }, ['500'], 'bytes'],
   bodyBytes: [{ 1048576: MIB, '64MiB': 64 * MIB }, ['64', '1GB'], 'bytes'],

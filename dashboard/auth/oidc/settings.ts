@@ -49,7 +49,7 @@ export const OIDC_FLAGS = {
     '<duration>',
     'how long a sign-in lasts, and so how long a removed person keeps access (default: 1h)',
     duration(
-      'a duration from 1m to 24h',
+      'a duration from 1min to 24h, or a number of milliseconds',
       1_000,
       ms => ms >= 60_000 && ms <= SESSION_BOUNDS.ageMs,
     ).default(3_600_000),
