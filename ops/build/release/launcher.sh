@@ -3,6 +3,8 @@
 # All links are resolved here, so a process and its children keep their release when a link moves on
 # to the next one.
 
+# A unit or a cron job may have only the release on its PATH, and the scripts need the usual tools.
+export PATH="${PATH:+$PATH:}/usr/bin:/bin"
 self=$(readlink -f -- "$0") || exit 1
 release=${self%/bin/*}
 export LD_LIBRARY_PATH="${LD_LIBRARY_PATH:+$LD_LIBRARY_PATH:}$release/runtime/lib"
