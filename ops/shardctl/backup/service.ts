@@ -17,6 +17,7 @@ import { storageOf } from '../../procedures/backup/storage/location.ts'
 import type { Session } from '../session.ts'
 import { openSource } from './cluster.ts'
 import { BackupReporter } from './report.ts'
+import { ServiceState } from './service-state.ts'
 
 type Supervisor = {
   readonly log: Log
@@ -46,21 +47,35 @@ export async function checkBucket(schedule: BackupSchedule, stopping: AbortSigna
 export async function backUpAsScheduled(
   session: Session,
   schedule: BackupSchedule,
-  { log, onState, finishing }: Supervisor,
+  { onState, ...supervisor }: Supervisor,
+): Promise<void> {
+  const state = new ServiceState(onState)
+  await backUp(session, schedule, { ...supervisor, state }).finally(() => state.stop())
+}
+
+async function backUp(
+  session: Session,
+  schedule: BackupSchedule,
+  { log, state, finishing }: Omit<Supervisor, 'onState'> & { readonly state: ServiceState },
 ): Promise<void> {
   const { cutEveryMs, fullEveryMs, alertAfterMs, bytesPerSecond } = schedule
   const folder = checkedUrl(schedule.url)
   const onWarning = (text: string): void => log('warn', text)
   // The end of the process bounds the last cut.
   const { signal } = new AbortController()
-  await storageOf(folder).prepareWrites(`${folder}/`, { signal, onWarning })
+  let obstacle: string | null = null
+  const onObstacle = ({ message: problem }: Error): void => {
+    if (problem !== obstacle) log('warn', 'the backup stalls: retrying', { problem })
+    obstacle = problem
+    state.onObstacle(problem)
+  }
+  await storageOf(folder).prepareWrites(`${folder}/`, { signal, onWarning, onObstacle })
   const given = { keepMs: keepMsOf(schedule), recipients: schedule.recipients }
   const settings = await settingsForFolder(folder, given)
   const alertAfter = alertAfterMs === 0 ? 'never' : `${alertAfterMs}ms`
   const reporter = new BackupReporter(session, { job: SCHEDULED_JOB, alertAfter }, schedule)
   const { source, close } = openSource(session, onWarning)
   const extent = new FolderExtent(folder)
-  let obstacle: string | null = null
   await backUpContinuously({
     ...source,
     ...settings,
@@ -80,13 +95,9 @@ export async function backUpAsScheduled(
       if (isFull || obstacle !== null || finishing.aborted)
         log('info', 'made a cut', { at: isoOf(cut.at), isFull, bytes: written.bytes })
       obstacle = null
-      onState({ state: 'running' })
+      state.onCut()
     },
-    onObstacle({ message: problem }) {
-      if (problem !== obstacle) log('warn', 'the backup stalls: retrying', { problem })
-      obstacle = problem
-      onState({ state: 'stalled', problem })
-    },
+    onObstacle,
     onChainDeleted({ path }) {
       extent.invalidate()
       log('info', 'deleted an outdated chain', { path })

@@ -143,6 +143,20 @@ step('it runs where the bucket works, and a change keeps the other settings', as
   assert.match(await health(), /\.1 cannot take over/)
 })
 
+step('a bucket that does not respond is named, and the chain goes on afterwards', async () => {
+  const thaw = Promise.withResolvers<null>()
+  await cluster.repairAfter(10 * REPAIR_AFTER_MS)
+  bucket.fault = () => thaw.promise
+  await cluster.shardctl('put', 'clock', `${Date.now()}`)
+  await soon('health names it', async () =>
+    /backups to .* fail on .*no response/s.test(await health()),
+  )
+  bucket.fault = null
+  thaw.resolve(null)
+  await writeAndCut()
+  await cluster.repairAfter(REPAIR_AFTER_MS)
+})
+
 step('its chain continues through a rotation of the secret', async () => {
   for (const revision of [1, 2, 3, 4, 5]) {
     await secret([

@@ -16,6 +16,8 @@ const BACKOFF_MS_MAX = 10_000
 const FIRST_CONTACT_ATTEMPTS = 3
 /** Single failures are routine in S3, so only this attempt's failure gets a warning. */
 const WARNING_ATTEMPT = 5
+/** Shorter than one timeout, and longer than the retries of a routine failure. */
+const OBSTACLE_MS = 20_000
 const CLEANUP_MS = 10_000
 /** Servers accept a signature whose time is off by 5 minutes or more. */
 const SKEW_MS_MAX = 60_000
@@ -73,6 +75,7 @@ export class S3Client {
     signal = this.supervision?.signal,
   ): Promise<Output<Name>> {
     const connection = await this.connect()
+    const startedAt = performance.now()
     let isRenewed = false
     for (let attempt = 1; ; attempt++) {
       try {
@@ -90,6 +93,7 @@ export class S3Client {
         if (operation === 'CompleteMultipartUpload' && isUploadLost(error)) throw error
         if (!this.mayRetry(error, attempt)) throw error
         if (attempt === WARNING_ATTEMPT) this.warn(`${error.message}; retrying`)
+        if (performance.now() - startedAt >= OBSTACLE_MS) this.supervision?.onObstacle?.(error)
         await sleep(backoffMs(attempt, BACKOFF_MS_MAX), undefined, { signal })
       }
     }

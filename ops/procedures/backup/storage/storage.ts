@@ -14,6 +14,8 @@ export type Supervision = {
   /** Ends all waits for the storage. */
   readonly signal: AbortSignal
   readonly onWarning: (text: string) => void
+  /** Reports each failed attempt of a request that has been kept waiting, and is retried. */
+  readonly onObstacle?: (error: Error) => void
 }
 
 /** `pathOf` gives the place of the file's bytes, once the file is committed. */
