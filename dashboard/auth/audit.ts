@@ -113,8 +113,8 @@ export class Audit {
    * Logs a login or logout. Ignores a full or stalled disk, so that an operator can still log in to
    * investigate. Changes, in contrast, fail if they cannot be logged.
    */
-  noteSession(who: string, what: 'log in' | 'log out'): Promise<void> {
-    return this.note({ who, what, result: DONE })
+  noteSession(who: string, what: 'log in' | 'log out', result: string = DONE): Promise<void> {
+    return this.note({ who, what, result })
   }
 
   /** Logs an attempt that the role does not allow, within the ration. */

@@ -13,6 +13,8 @@ import { EXPORT_PATH } from '../views/audit-log.tsx'
 import { type Env, type Request, remoteAddressOf, type Site } from './context.ts'
 import { permitted } from './guards.ts'
 
+const PARAMETERS = ['audit', 'from', 'to', 'zone']
+
 /** Sets `visitorAddress`, also if an agent or the standby has passed the request on. */
 export function notingAddress({ forwarders }: Site): MiddlewareHandler<Env> {
   return (request, next) => {
@@ -49,7 +51,11 @@ export function sessionExportRoutes(site: Site): Hono<Env> {
 }
 
 async function exported({ services }: Site, { req }: Request): Promise<Response> {
-  const { matches, ignored } = searchOf(new URL(req.url).searchParams, services.nowMs())
+  const query = new URL(req.url).searchParams
+  // A mistyped filter would export more than was meant, and look like a result.
+  if (query.keys().some(name => !PARAMETERS.includes(name)))
+    return json({ error: `the export takes only the parameters ${PARAMETERS.join(', ')}` }, 400)
+  const { matches, ignored } = searchOf(query, services.nowMs())
   if (ignored.length > 0) return json({ error: ignored.join('; ') }, 400)
   await services.actCollector.collect()
   async function* pieces(): AsyncGenerator<Uint8Array> {

@@ -67,9 +67,9 @@ function signInRoutes(site: Site, signIn: SignIn): Hono<Env> {
     const form = new URLSearchParams({ [FORM_ID_FIELD]: attempt.verifier, search })
     return site.submissions.once(request, form, async () => {
       const result = await signIn.finish(attempt, search)
-      if ('problem' in result)
-        return loginForm(site, request, result.status, result.problem, attempt.to)
-      return admit(site, result, attempt.to)
+      if (!('problem' in result)) return admit(site, result, attempt.to)
+      if (result.refused) await site.services.audit.noteRefusal(result.refused, 'log in')
+      return loginForm(site, request, result.status, result.problem, attempt.to)
     })
   })
   return app
@@ -121,7 +121,8 @@ async function admit(
   to: string,
 ): Promise<Response> {
   const session = sessions.open(token, grant)
-  await services.audit.noteSession(grant.name, 'log in')
+  // Only the provider knows a person's groups, so the log keeps the role.
+  await services.audit.noteSession(grant.name, 'log in', grant.isPerson && `role ${grant.role}`)
   return redirect(to, { 'set-cookie': setCookie(cookie, session.id) })
 }
 

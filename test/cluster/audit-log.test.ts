@@ -209,7 +209,13 @@ test('a schedule of backups is logged with its destination, and without a secret
   for (const url of ['s3://bucket/daily', 's3://key:hush@bucket/daily'])
     await post('sm0', '/v1/machines', { op: 'scheduleBackups', schedule: { url, ...times } })
   const [{ what }] = await newEntries(2)
-  assert.match(what, 'op=scheduleBackups schedule={"url":"s3://bucket/daily"')
+  assert.match(what, 'schedule backups: schedule={"url":"s3://bucket/daily"')
+})
+
+test('a delete of a prefix by plain HTTP is done with its last page', async () => {
+  const init = { method: 'DELETE', headers: { authorization: `Bearer ${TOKEN}` } }
+  assert.ok((await fetch(`${cluster.node('kv1-0').url}/v1/keys?prefix=hush/`, init)).ok)
+  await assertNew('delete the keys with a prefix → done')
 })
 
 test('an admin cannot write a line', async () => {

@@ -79,7 +79,8 @@ test('the page and the export find entries by words and by time', async () => {
   assert.not.match(page, '<b>Å')
   assert.match(page, 'href="/audit-log.jsonl?audit=%C3%A5sa&amp;from=1h"')
   assert.match(await (await rig.get('/settings?from=soon', session)).text(), 'Not applied: from')
-  assert.is((await rig.get('/audit-log.jsonl?from=soon', bearer(TOKEN.admin))).status, 400)
+  for (const mistake of ['from=soon', 'form=1h'])
+    assert.is((await rig.get(`/audit-log.jsonl?${mistake}`, bearer(TOKEN.admin))).status, 400)
 })
 
 test('the export has the entries that the page no longer holds, also those of release 0.6.0', async () => {

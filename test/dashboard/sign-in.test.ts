@@ -109,7 +109,8 @@ test.after(async () => {
 const forget = () => page.context().clearCookies()
 const user = (of = page) => of.locator('.user').innerText()
 const statusOf = async path => (await page.request.get(url + path, { maxRedirects: 0 })).status()
-const logins = () => rig.dashboard.services.audit.newest(1_000).filter(one => one.what === 'log in')
+const logins = () =>
+  rig.dashboard.services.audit.newest(1_000).filter(one => one.result.startsWith('role '))
 
 async function signIn(name: string): Promise<void> {
   await forget()
@@ -162,6 +163,11 @@ step('no group, an unverified address and a cancellation open nothing', async ()
     await page.screenshot({ path: `${process.env.SCREENSHOTS}/denied.png` })
   await signIn('mallory')
   await refused(/does not say that your e-mail address is verified/)
+  const [unnamed, eve] = rig.dashboard.services.audit.newest(2)
+  assert.deepEqual(
+    [eve, unnamed].map(({ who, what, result }) => `${who} ${what}, ${result}`),
+    ['oidc:eve@example.org', 'oidc:sub%20mallory'].map(who => `${who} log in, refused: forbidden`),
+  )
   await signIn('')
   await refused(/access_denied: the person has cancelled/)
 })

@@ -7,7 +7,7 @@ import type { OidcSettings } from './settings.ts'
 export type Claims = Readonly<Record<string, unknown>>
 export type Identity = Pick<Person, 'name' | 'role'>
 /** Why the person gets no access, as a sentence for that person. */
-export type Denial = { readonly denial: string }
+export type Denial = { readonly denial: string; readonly name?: string }
 
 /** A denial lists this many of the person's groups. */
 const GROUPS_SHOWN = 10
@@ -24,18 +24,21 @@ export function identityOf(sources: readonly Claims[], settings: OidcSettings): 
   const claimed = claimIn(sources, oidcNameClaim)
   if (typeof claimed !== 'string' || claimed.trim() === '')
     return missing(sources, oidcNameClaim, 'SHARDGLASS_OIDC_NAME_CLAIM')
+  const name = personName(claimed)
   const listed = claimIn(sources, oidcGroupsClaim)
   if (typeof listed !== 'string' && !Array.isArray(listed))
-    return missing(sources, oidcGroupsClaim, 'SHARDGLASS_OIDC_GROUPS_CLAIM')
+    return { ...missing(sources, oidcGroupsClaim, 'SHARDGLASS_OIDC_GROUPS_CLAIM'), name }
   const groups = [listed].flat().filter(group => typeof group === 'string')
   const held = oidcRoles.filter(({ group }) => groups.includes(group))
   const role = PERSON_ROLES.find(one => held.some(({ role }) => role === one))
-  const name = personName(claimed)
   if (role !== undefined) return { name, role }
   const shown = groups.slice(0, GROUPS_SHOWN).map(group => JSON.stringify(group))
   if (groups.length > GROUPS_SHOWN) shown.push(`and ${groups.length - GROUPS_SHOWN} more`)
   const own = shown.join(', ') || 'none'
-  return { denial: `${name} is in no group of SHARDGLASS_OIDC_ROLES. The groups are: ${own}.` }
+  return {
+    name,
+    denial: `${name} is in no group of SHARDGLASS_OIDC_ROLES. The groups are: ${own}.`,
+  }
 }
 
 function claimIn(sources: readonly Claims[], name: string): unknown {

@@ -1,7 +1,7 @@
 // Turns a person's visit to the OpenID Connect provider into a token for a session.
 
 import { assert } from '../../../server/base/assert.ts'
-import { personToken } from '../../../server/credentials/person-token.ts'
+import { personName, personToken } from '../../../server/credentials/person-token.ts'
 import type { Grant } from '../../../server/http/gate/auth.ts'
 import { describe } from '../../../server/process/lifecycle.ts'
 import type { Log } from '../../../server/process/log.ts'
@@ -22,7 +22,12 @@ export type SignInOptions = {
 }
 
 /** What the login page shows in place of a session. */
-export type Failure = { readonly status: 403 | 502 | 503; readonly problem: string }
+export type Failure = {
+  readonly status: 403 | 502 | 503
+  readonly problem: string
+  /** The person whom the provider knows, and who has no role. */
+  readonly refused?: string
+}
 
 export const SIGN_IN_PATH = '/login/oidc'
 export const CALLBACK_PATH = '/login/callback'
@@ -67,14 +72,15 @@ export class SignIn {
       const subject = String(sources[0]?.sub)
       if ('denial' in identity) {
         log('info', 'refused a sign-in', { subject, reason: identity.denial })
-        return { status: 403, problem: identity.denial }
+        const refused = identity.name ?? personName(`sub ${subject}`)
+        return { status: 403, problem: identity.denial, refused }
       }
       log('info', 'a person has signed in', { actor: identity.name, role: identity.role, subject })
       const expiresAt = Math.round(nowMs() + call.settings.oidcLoginFor)
       const [key] = personKeys()
       assert(key !== undefined, 'a dashboard with a sign-in has the peer token')
       const token = personToken({ ...identity, expiresAt }, key)
-      return { token, grant: { ...identity, rights: null } }
+      return { token, grant: { ...identity, rights: null, isPerson: true } }
     })
   }
 

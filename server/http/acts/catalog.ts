@@ -4,12 +4,15 @@
 
 import { DONE } from '../../process/act-line.ts'
 import type { Route } from '../route.ts'
+import { fleetFields, fleetWords } from './fleet-words.ts'
 import type { Act } from './recorder.ts'
 
 /** A request's query parameters, and the members of its JSON body. */
 export type Input = Readonly<Record<string, unknown>>
 
 export type Row = Act & {
+  /** More exact words than `what`, if the request has them. */
+  readonly words?: (input: Input) => string | null
   readonly fields?: (input: Input) => Input
   /** It concerns only the process that takes the request, which the entry then names. */
   readonly isLocal?: boolean
@@ -34,6 +37,7 @@ const BACKUP_REPORT: Act = {
 }
 export const RESTORE_KEYS: Act = { what: 'restore keys from a backup', isBulk: true }
 export const DELETE_PREFIX: Act = { what: 'delete the keys with a prefix', isBulk: true }
+export const CREATE_CLUSTER: Act = { what: 'create the cluster', isBulk: true }
 export const WRITE_LOG: Act = { what: 'write the audit log' }
 export const IMPORT_TOKENS: Act = { what: 'import tokens', isBulk: true }
 
@@ -51,7 +55,11 @@ export const CATALOG: Readonly<Record<string, Row | null>> = {
   'POST /v1/config/restore': { what: 'restore the cluster', fields: all },
   'POST /v1/rebuild': { what: 'rebuild the shardmasters', fields: all },
   'POST /v1/upgrade/finish': { what: 'finish the upgrade', fields: all },
-  'POST /v1/machines': { what: 'instruct the controller', fields: all },
+  'POST /v1/machines': {
+    what: 'change machines, groups or scheduled backups',
+    words: fleetWords,
+    fields: fleetFields,
+  },
   'POST /v1/tokens': { what: 'create a token', fields: tokenFields },
   'POST /v1/tokens/revoke': { what: 'revoke a token', fields: only('name', 'force') },
   'POST /v1/tokens/import': IMPORT_TOKENS,
@@ -75,7 +83,7 @@ export const CATALOG: Readonly<Record<string, Row | null>> = {
   'POST /v1/deep-trace': { what: 'trace deeply', fields: only('seconds'), isLocal: true },
   'POST /v1/trace-pause': { what: 'pause tracing', fields: only('seconds'), isLocal: true },
 
-  'POST /v1/cluster': { what: 'create the cluster', isBulk: true },
+  'POST /v1/cluster': CREATE_CLUSTER,
   // The machine that takes `shardctl create` sends these to the others, with the admin's token.
   'PUT /v1/agent/founding': null,
   'PUT /v1/agent/shardmasters': { what: 'refound the shardmasters', fields: all, isLocal: true },

@@ -60,7 +60,7 @@ export class RequestActs {
     const parameters = Object.fromEntries(query.entries().map(([name, raw]) => [name, textOf(raw)]))
     const input = { ...parameters, ...body, dryRun: null, preview: null }
     const fields = { ...row.fields?.(input), ...(row.isLocal && { on: this.sink.name }) }
-    return { ...row, what: withFields(row.what, fields) }
+    return { ...row, what: withFields(row.words?.(input) ?? row.what, fields) }
   }
 }
 

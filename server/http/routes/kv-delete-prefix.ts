@@ -3,6 +3,7 @@
 
 import { textOf } from '../../base/bytes.ts'
 import { DELETE_KEYS_MAX, LIST_KEYS_MAX } from '../../base/limits.ts'
+import { DONE } from '../../process/act-line.ts'
 import { listedAfter } from '../../shardkv/kv/list-order.ts'
 import type { ListedEntry } from '../../shardkv/wire/reply.ts'
 import { DELETE_PREFIX } from '../acts/catalog.ts'
@@ -52,7 +53,9 @@ async function handleDelete(
   const routing = routingOf(exchange)
   if (isProblem(routing)) return routing
   exchange.record(DELETE_PREFIX)
-  const response = await new Deletion(options, routing).run(request)
+  const deletion = new Deletion(options, routing)
+  const response = await deletion.run(request)
+  if (deletion.isComplete) exchange.record({ ...DELETE_PREFIX, result: DONE })
   const outcome = isProblem(response) ? response.code : 'ok'
   const headers = exchange.traced(outcome !== 'ok', () => {
     return { op: 'delete', outcome, ...KEYLESS, attempts: [], tries: 1 }
@@ -79,6 +82,8 @@ function scopeProblem(exchange: Exchange): Problem | null {
 }
 
 class Deletion {
+  /** The response says that no key is left. */
+  isComplete = false
   private readonly options: KvRoutesOptions
   private readonly tokenName: RoutingOptions['tokenName']
   private readonly deadlineAt: number
@@ -160,6 +165,7 @@ class Deletion {
   }
 
   private response(next: string | null): HttpResponse {
+    this.isComplete = next === null
     return jsonResponse({ deleted: this.deleted, next: next === null ? null : textOf(next) })
   }
 

@@ -10,11 +10,7 @@ import { servedSteps } from '../../support/cluster/served-steps.ts'
 const steps = servedSteps('one audit log of served machines', { machines: 3 })
 const login = { cookie: '', csrf: '' }
 /** The start of each entry that the log must have, once. */
-const expected = [
-  'create the cluster',
-  'instruct the controller: op=balancer',
-  'instruct the controller: op=addGroup gid=1',
-]
+const expected = ['create the cluster', 'turn the balancer on', 'add a group: gid=1']
 let recording = 0
 let other = 0
 

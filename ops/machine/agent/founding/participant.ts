@@ -2,6 +2,7 @@
 // coordinates a round. Orders carry the admin's own token, so the secret alone founds nothing.
 
 import { randomBytes } from 'node:crypto'
+import { CREATE_CLUSTER } from '../../../../server/http/acts/catalog.ts'
 import type { Exchange, HttpResponse } from '../../../../server/http/exchange.ts'
 import { type Auth, createAuth } from '../../../../server/http/gate/auth.ts'
 import { readJson } from '../../../../server/http/gate/json.ts'
@@ -9,6 +10,7 @@ import { isProblem, type Problem, problem } from '../../../../server/http/gate/p
 import { jsonResponse, type Route } from '../../../../server/http/route.ts'
 import { peerCertificateProblem } from '../../../../server/http/tls-listener.ts'
 import type { PeerTokens } from '../../../../server/network/transport.ts'
+import { DONE } from '../../../../server/process/act-line.ts'
 import { describe } from '../../../../server/process/lifecycle.ts'
 import type { Log } from '../../../../server/process/log.ts'
 import { MACHINE_NAME_CHARS_MAX } from '../../../../server/shardmaster/fleet/limits.ts'
@@ -150,6 +152,7 @@ export class Participant {
       const failure = await listed.deliver(delivery, exchange.authorization ?? '')
       if (failure !== null) return problem('not-ready', failure)
     }
+    if (request.isDone) exchange.record({ ...CREATE_CLUSTER, result: DONE })
     return jsonResponse(round.progress)
   }
 }

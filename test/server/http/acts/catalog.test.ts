@@ -105,7 +105,7 @@ test('an entry has no secret of a URL, no prefix, no hash, and no value of unbou
   ])
     assert.is(
       textOf('POST /v1/machines', { op: 'a', plan: { to } }),
-      'instruct the controller: op=a plan={"to":"s3://bucket/path"}',
+      'change machines, groups or scheduled backups: op=a plan={"to":"s3://bucket/path"}',
     )
   assert.not.match(textOf('POST /v1/machines', { to: 's3://a:hush?hush@b/c?hush@hush' }), 'hush')
   assert.is(
