@@ -81,7 +81,7 @@ export function unfitTexts({ unfit }: ScheduleStatus): readonly string[] {
 }
 
 export function settingsText(schedule: BackupSchedule): string {
-  const { cutEveryMs, fullEveryMs, keepMs, recipients, bytesPerSecond } = schedule
+  const { cutEveryMs, fullEveryMs, alertAfterMs, keepMs, recipients, bytesPerSecond } = schedule
   const kept = keepMs === 0 ? 'kept forever' : `kept for ${periodText(keepMs ?? 0)}`
   const keys = recipients?.length
     ? `encrypted to ${plural(recipients.length, 'key')}`
@@ -89,7 +89,10 @@ export function settingsText(schedule: BackupSchedule): string {
   return [
     `a cut every ${intervalText(cutEveryMs)}`,
     `a full backup every ${intervalText(fullEveryMs)}`,
-    keepMs === undefined ? 'kept as before in that folder, or for 7 days' : kept,
+    alertAfterMs === 0 ? 'never overdue' : `overdue after ${intervalText(alertAfterMs)}`,
+    keepMs === undefined
+      ? "kept as long as the folder's earlier backups (7 days if it had none)"
+      : kept,
     recipients === undefined ? "not encrypted unless the folder's earlier backups are" : keys,
     ...(bytesPerSecond === undefined ? [] : [`at most ${bytesText(bytesPerSecond)}/s`]),
   ].join(', ')

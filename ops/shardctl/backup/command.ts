@@ -76,9 +76,13 @@ function addScheduleCommand(backup: Command, run: Run): void {
     .option('--full-every <duration>', 'time between full backups (default: 24h)')
     .option('--rate <bytes>', 'scan at most this much per second, such as 20MB')
     .option('--alert-after <duration>', 'when the next cut is overdue, or never (default: 15min)')
+    .option('--yes', 'allow a shorter --keep, which deletes older backups')
     .action(
-      run(async (session, target: string | undefined) =>
-        (await import('./schedule.ts')).schedule(session, target, backup.opts<BackupFlags>()),
+      run(async (session, target: string | undefined, { yes }: { yes?: true }) =>
+        (await import('./schedule.ts')).schedule(session, target, {
+          ...backup.opts<BackupFlags>(),
+          yes,
+        }),
       ),
     )
 }

@@ -42,7 +42,7 @@ const POLL_MS = 500
 export async function schedule(
   session: Session,
   target: string | undefined,
-  flags: BackupFlags,
+  flags: BackupFlags & { readonly yes: true | undefined },
 ): Promise<number> {
   const verb = VERBS.get(target)
   const changes = await changesIn(verb ? undefined : target, flags)
@@ -52,6 +52,11 @@ export async function schedule(
   if (keysWarning !== null) sayWarning(session, keysWarning)
   const fleet = await managedFleet(session, { instead: 'backup --follow' })
   if (!verb && !hasChanges) return showStatus(session, scheduleStatus(fleet))
+  if (!flags.yes && keepsLess(fleet.backup?.schedule, changes)) {
+    throw new UsageError(
+      `--keep ${flags.keep} deletes the older backups at once: add --yes if that is meant. Nothing was changed`,
+    )
+  }
   const action = verb ?? {
     op: 'scheduleBackups',
     schedule: changed(fleet.backup?.schedule, changes),
@@ -71,6 +76,15 @@ export async function schedule(
   const detail = `the schedule is set and the cluster keeps trying, but the backups ${stateText(status)}`
   sayFailure({ code: 'not-backed-up', outcome: 'unknown', detail }, session.isJson)
   return status.state === 'failing' ? CODE.refused : CODE.unavailable
+}
+
+/** A schedule without `keepMs` has its folder's, which may be any. 0 is forever. */
+function keepsLess(
+  before: BackupSchedule | undefined,
+  { url, keepMs }: Partial<BackupSchedule>,
+): boolean {
+  if (before === undefined || !keepMs || (url ?? before.url) !== before.url) return false
+  return keepMs < (before.keepMs || Number.POSITIVE_INFINITY)
 }
 
 /** Whether the backups had not failed until this command gave them the address that they have now. */
@@ -146,6 +160,8 @@ function changed(
 ): BackupSchedule {
   const { url, ...settings } = { ...DEFAULTS, ...before, ...changes }
   if (url === undefined) throw new UsageError(NOT_SCHEDULED)
+  if (changes.alertAfterMs && changes.alertAfterMs <= settings.cutEveryMs)
+    throw new UsageError('--alert-after must be longer than --every, or every cut is overdue')
   if (changes.alertAfterMs !== undefined || settings.alertAfterMs === 0) return { url, ...settings }
   // As under --follow, the deadline allows two missed cuts.
   const alertAfterMs = Math.max(settings.alertAfterMs, 3 * settings.cutEveryMs)

@@ -210,6 +210,19 @@ step('after its machine is killed, cuts go on within the time of a repair', asyn
   await writeAndCut()
 })
 
+step('a shorter --keep needs --yes, and a deadline must allow a cut', async () => {
+  for (const [flags, cause] of [
+    [['--keep', '30min'], /deletes the older backups at once: add --yes/],
+    [['--every', '1h', '--alert-after', '1min'], /must be longer than --every/],
+  ]) {
+    const { code, err } = await schedule(...flags)
+    assert.equal(code, 2, err)
+    assert.match(err, cause)
+  }
+  assert.match(`${(await schedule('--keep', '29d', '--yes')).out}`, /kept for 29 days/)
+  assert.equal((await schedule('--keep', '30d')).code, 0)
+})
+
 step('a mistyped address does not replace a schedule that works', async () => {
   const { code, err } = await schedule('s3://mistyped/prod', '--keep', '1h')
   assert.equal(code, 4, err)
