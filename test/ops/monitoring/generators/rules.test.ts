@@ -112,7 +112,9 @@ test('commands that the runbook names exist, with their flags', async () => {
   const faults = new Set<string>()
   for (const [, name, rest] of commands) {
     const help = await shardctlSays([...name.trim().split(' '), '--help'], {})
-    const expected = [`Usage: shardctl${name}`, ...(rest.match(/--[a-z-]+/g) ?? [])]
+    // This one command takes a word as its argument, which its help must then name.
+    const [, command = name, ...words] = /^( backup schedule) (\w+)$/.exec(name) ?? []
+    const expected = [`Usage: shardctl${command}`, ...words, ...(rest.match(/--[a-z-]+/g) ?? [])]
     for (const text of expected) if (!help.includes(text)) faults.add(`shardctl${name}: ${text}`)
   }
   assert.ok(commands.length > 0)
