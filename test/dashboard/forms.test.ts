@@ -135,6 +135,7 @@ for (const [path, prepare] of Object.entries(FORMS)) {
   test(`two posts at once to ${path} act once, and the second gets the result`, async () => {
     const [fields, check] = await prepare()
     const post = formOf(path, fields, await rig.login(TOKEN.admin))
+    await services.actCollector.collect()
     const logged = () => services.audit.newest(1_000).length
     const before = logged()
     runs.length = 0

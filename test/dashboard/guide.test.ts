@@ -47,9 +47,10 @@ async function logIn(token: string) {
   return { cookie, overview, post, click }
 }
 
+/** Without logins, and without the joins that started the cluster. */
 function audited(): string[] {
   const all = rig.dashboard.services.audit.newest(100).map(({ what }) => what)
-  return all.filter(what => what !== 'log in').reverse()
+  return all.filter(what => what !== 'log in' && !what.startsWith('join a group:')).reverse()
 }
 
 /** Posts until the step is taken: on a busy machine, a node may be late for its checks. */
@@ -102,7 +103,12 @@ test('on a dev cluster it stays with its own keys, goes with a user’s, and say
   assert.equal(traffic.isRunning, false)
   assert.deepEqual(
     [...new Set(audited())],
-    ['put of a sample key', 'run sample traffic for 2 minutes', 'stop the sample traffic'],
+    [
+      'send the form /guide',
+      'put of a sample key',
+      'run sample traffic for 2 minutes',
+      'stop the sample traffic',
+    ],
   )
   assert.equal(audited().filter(what => what.startsWith('run')).length, 1)
   for await (const { key, ttlMs } of clerk.list())
