@@ -58,6 +58,10 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassWatchesExhausted"']
     target_matchers: ['alertname =~ "ShardglassOverloaded"']
     equal: [cluster, role, group]
+  # The token that has filled the watches is over its share of them.
+  - source_matchers: ['alertname =~ "ShardglassWatchesExhausted"']
+    target_matchers: ['alertname =~ "ShardglassTenantOverShare"']
+    equal: [cluster, resource]
   # A corrupt store or a full disk can end a process.
   - source_matchers: ['alertname =~ "ShardglassReplicaCorrupt|ShardglassDiskFull"']
     target_matchers: ['alertname =~ "ShardglassProcessCrashing"']

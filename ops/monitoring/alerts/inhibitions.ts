@@ -134,6 +134,15 @@ const DECLARED: readonly Inhibition[] = [
     equal: GROUP,
   },
   {
+    why: 'The token that has filled the watches is over its share of them.',
+    causes: ['ShardglassWatchesExhausted'],
+    effects: ['ShardglassTenantOverShare'],
+    // The cause has no resource, so Alertmanager suppresses none: it cannot tell them apart.
+    equal: [...CLUSTER, 'resource'],
+    matches: (_, { series: { labels } }) =>
+      labels.kind === 'token' && labels.resource === 'watchers',
+  },
+  {
     why: 'A corrupt store or a full disk can end a process.',
     causes: ['ShardglassReplicaCorrupt', 'ShardglassDiskFull'],
     effects: ['ShardglassProcessCrashing'],

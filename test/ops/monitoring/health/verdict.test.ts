@@ -344,6 +344,17 @@ test('a slow moment as observation starts, an election and a move that advances 
   )
 })
 
+test('a token that leaks watches is one finding, and another resource is one of its own', () => {
+  const findingsWith = resource => {
+    const it = new Watched()
+    const share = `tenant_over_share_seconds{kind="token",tenant="app",resource="${resource}"}`
+    it.set('kv1a', { watch_usage_ratio: 1, [share]: 10 })
+    return names(it.restart().at(-1).findings).sort()
+  }
+  assert.deepEqual(findingsWith('watchers'), ['WatchesExhausted'])
+  assert.deepEqual(findingsWith('memory'), ['TenantOverShare', 'WatchesExhausted'])
+})
+
 test('after an outage, the errors that go on have their own share, and none is called over', () => {
   const it = new Watched()
   const totals = { ok: 0, 'no-leader': 0 }
