@@ -133,7 +133,9 @@ async function checkEverywhere(): Promise<void> {
         url,
       )
       const { audit } = await read(url, '/settings.json')
-      assert.is(audit.length, 1 + 2 * keys.length, url)
+      // The log also has the commands that found and repair the cluster.
+      const own = audit.filter(({ what }) => /^log in$|^(put|delete) of a key/.test(what))
+      assert.is(own.length, 1 + 2 * keys.length, url)
       for (const key of keys) {
         const { history } = await read(url, `/keys.json?key=${key}`)
         const writes = history.entries.filter(({ type }) => type === 'write')
