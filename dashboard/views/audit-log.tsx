@@ -10,7 +10,7 @@ import { Empty, Panel, Table, Time } from './layout.tsx'
 import { Paged } from './paged.tsx'
 
 export type AuditLog = {
-  /** Those that match the search, newest first. */
+  /** The entries that match the search, newest first. */
   readonly entries: readonly AuditEntry[]
   /** Messages for the times that are invalid. */
   readonly ignored: readonly string[]

@@ -18,7 +18,7 @@ export function lacksClaims(idToken: Claims, settings: OidcSettings): boolean {
   return [oidcNameClaim, oidcGroupsClaim].some(name => claimIn([idToken], name) === undefined)
 }
 
-/** Of several groups, the one with the strongest role counts. */
+/** Returns the person's name, and the strongest role among their groups. */
 export function identityOf(sources: readonly Claims[], settings: OidcSettings): Identity | Denial {
   const { oidcNameClaim, oidcGroupsClaim, oidcRoles } = settings
   const claimed = claimIn(sources, oidcNameClaim)

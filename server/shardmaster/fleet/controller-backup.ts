@@ -60,7 +60,7 @@ function whyLeaving({ record, isDrained }: Machine): Cause | null {
   return isDrained ? { purpose: 'follow', text: `${name} is drained`, isVacant: false } : null
 }
 
-/** Of the machines that reach the bucket, the one with the fewest processes to share memory with. */
+/** Chooses a machine that reaches the bucket, with the fewest processes to share memory with. */
 function targetFor(
   { survey }: Round,
   plan: BackupPlan,
