@@ -24,7 +24,7 @@ export function TopClients({ clients }: { readonly clients: readonly TopClient[]
       title="Top clients"
       note={
         <>
-          last {CLIENT_WINDOW_SECONDS} s, shardmasters included; <a href="/clients">all</a>
+          last {CLIENT_WINDOW_SECONDS} s, shardmasters included <a href="/clients">all</a>
         </>
       }
       class="top-clients"
