@@ -65,7 +65,7 @@ export class Entries<Served extends KvEntry = KvEntry> implements FeedOptions {
     this.running.delete(entry.gid)
     this.offered.delete(entry)
     endStreams(entry.shared)
-    for (const exchange of entry.shared.open) exchange.respond({ ...STOPPED, outcome: 'unknown' })
+    for (const exchange of entry.shared.open) exchange.interrupt({ ...STOPPED, outcome: 'unknown' })
     assert(entry.shared.open.size === 0, 'no request outlives its replica')
   }
 

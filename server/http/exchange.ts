@@ -137,6 +137,8 @@ export abstract class Exchange implements Caller {
   private httpFacts: HttpFacts | null = null
   private knownChildTrace: CallTrace | null = null
   private acts: RequestActs | null = null
+  /** The response, if it has had to wait for the audit log. */
+  private delayed: HttpResponse | Problem | null = null
 
   constructor(shared: ExchangeShared, method: string, target: string) {
     const { path, query } = splitTarget(target)
@@ -227,7 +229,14 @@ export abstract class Exchange implements Caller {
     const acts = this.route !== null && isAdministrative(this.route) ? this.openActs() : this.acts
     const storing = acts?.end(result)
     if (!storing) return this.respondNow(result)
+    this.delayed = result
     storing.then(() => this.respondNow(result)).catch(error => this.fail(error))
+  }
+
+  /** Responds without waiting for the audit log: with the handler's result, or else the problem. */
+  interrupt(problem: Problem): void {
+    if (this.delayed === null) this.respond(problem)
+    if (this.delayed !== null) this.respondNow(this.delayed)
   }
 
   /** Sends the response, adding CORS headers. */

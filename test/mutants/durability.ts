@@ -310,4 +310,14 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
     replace: 'this.releases.splice(0)',
     by: { file: ABORT, test: 'an abort silences at once' },
   },
+  {
+    name: 'abort-waits-for-audit-log',
+    file: 'server/http/entries.ts',
+    find: 'exchange.interrupt(',
+    replace: 'exchange.respond(',
+    by: {
+      file: 'test/server/http/entries.test.ts',
+      test: 'answers an administrative request',
+    },
+  },
 ]

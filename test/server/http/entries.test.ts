@@ -11,15 +11,15 @@ import { createAuth } from '../../../server/http/gate/auth.ts'
 import { jsonResponse } from '../../../server/http/route.ts'
 import { RouteTable } from '../../../server/http/route-table.ts'
 import { Listener } from '../../../server/http/server.ts'
-import { AUTH_OPTIONS, rawExchange } from '../../support/http/kv-node.ts'
+import { AUTH_OPTIONS, rawExchange, TOKENS } from '../../support/http/kv-node.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('entries of a process')
 
-function entryOf(gid, { config = 1, epoch = 0, isReady = true } = {}) {
+function entryOf(gid, { config = 1, epoch = 0, isReady = true, acts } = {}) {
   return {
     gid,
-    shared: newShared({ auth: createAuth(AUTH_OPTIONS), onFault: assert.unreachable }),
+    shared: newShared({ auth: createAuth(AUTH_OPTIONS), onFault: assert.unreachable, acts }),
     isReady: () => isReady,
     describe: () => ({ config }),
     cluster: () => ({ shards: 1, gids: [gid], epoch }),
@@ -85,6 +85,35 @@ for (const isHot of [true, false]) {
       )
     } finally {
       for (const port of ports) await port.close({ graceMs: 0 })
+    }
+  })
+}
+
+for (const [state, result, status] of [
+  ['has no result', new Promise(() => {}), 503],
+  ['waits for the audit log', jsonResponse({}), 200],
+]) {
+  test(`a replica that ends answers an administrative request that ${state}`, async () => {
+    const recorder = { record: () => new Promise(() => {}) }
+    const entry = entryOf(1, { acts: { recorder, name: 'kv1-0' } })
+    const entries = entriesOf(entry)
+    const route = {
+      method: 'POST',
+      path: '/v1/upgrade/finish',
+      role: 'admin',
+      handle: () => result,
+    }
+    const app = appOf(new RouteTable([route]), entry)
+    const port = await new Listener().open({ app, host: '127.0.0.1', port: 0 })
+    try {
+      const headers = { authorization: `Bearer ${TOKENS.admin}` }
+      const url = `http://127.0.0.1:${port.port}${route.path}`
+      const response = fetch(url, { method: 'POST', headers })
+      await until('the request has begun', () => entry.shared.open.size === 1)
+      entries.remove(entry)
+      assert.is((await response).status, status)
+    } finally {
+      await port.close({ graceMs: 0 })
     }
   })
 }
