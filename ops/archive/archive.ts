@@ -18,7 +18,7 @@ import {
   type FromReader,
   type FromWriter,
   type ReaderQuery,
-  startThread,
+  startWorker,
   type ToReader,
   type ToWriter,
   type WriterData,
@@ -84,8 +84,8 @@ export class Archive {
     this.audit = new AuditService(options.folder, options.log ?? (() => undefined))
     const { folder, sync, bytesMax, ageMsMax, bodyBytesMax } = options
     const bodyLimit = bodyBytesMax === undefined ? {} : { bodyBytesMax }
-    this.writer = startThread('writer-thread', { folder, sync, bytesMax, ageMsMax, ...bodyLimit })
-    this.reader = startThread('reader-thread', { folder, ageMsMax })
+    this.writer = startWorker('writer-thread', { folder, sync, bytesMax, ageMsMax, ...bodyLimit })
+    this.reader = startWorker('reader-thread', { folder, ageMsMax })
   }
 
   async store(batch: Batch): Promise<StoreResult> {

@@ -1,6 +1,7 @@
 // The reader thread: executes queries one at a time, each within a time budget (query.ts).
 
 import { parentPort, workerData } from 'node:worker_threads'
+import { pauseAtExit } from '../../server/storage/threads.ts'
 import { readPage } from './copies/page.ts'
 import { readHistory } from './history/history-store.ts'
 import { QUERY_MS_MAX, runQuery } from './query.ts'
@@ -9,6 +10,7 @@ import type { FromReader, ToReader } from './thread.ts'
 
 const search = new Search()
 
+pauseAtExit()
 parentPort?.on('message', (message: ToReader) => {
   switch (message.type) {
     case 'segments':

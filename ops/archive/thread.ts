@@ -1,7 +1,8 @@
 // The messages between the archive's main thread and its writer and reader threads. The main thread
 // only handles HTTP, so neither a large batch nor a long search delays other requests.
 
-import { Worker } from 'node:worker_threads'
+import type { Worker } from 'node:worker_threads'
+import { startThread } from '../../server/storage/threads.ts'
 import type { Evidence } from './audit/evidence.ts'
 import type { FeedCursor, FeedPage } from './copies/page.ts'
 import type { HistoryUsage } from './history/history-store.ts'
@@ -78,7 +79,7 @@ export type FromReader =
   | { readonly type: 'failed'; readonly id: number; readonly reason: string }
 
 /** Starts the built file, or the TypeScript file when running from source. */
-export function startThread(name: 'writer-thread' | 'reader-thread', workerData: unknown): Worker {
+export function startWorker(name: 'writer-thread' | 'reader-thread', workerData: unknown): Worker {
   const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
-  return new Worker(new URL(`${name}.${extension}`, import.meta.url), { workerData })
+  return startThread(new URL(`${name}.${extension}`, import.meta.url), { workerData })
 }

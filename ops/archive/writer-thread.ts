@@ -5,6 +5,7 @@ import { constants, setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
 import { gunzipSync } from 'node:zlib'
 import { DecodeError } from '../../server/base/bytes.ts'
+import { pauseAtExit } from '../../server/storage/threads.ts'
 import {
   BadBody,
   BODY_BYTES_MAX,
@@ -275,5 +276,6 @@ function post(message: FromWriter): void {
   parentPort?.postMessage(message)
 }
 
+pauseAtExit()
 const writer = new Writer(workerData)
 parentPort?.on('message', (message: ToWriter) => writer.onMessage(message))

@@ -5,7 +5,8 @@
 // The cost is that a flush may wait for a neighbour's. That delays requests only if the store
 // becomes backlogged (paxos/apply-lag.ts).
 
-import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads'
+import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads'
+import { startThread, stopThread } from '../threads.ts'
 import type { WriterOptions, WriterStart } from './file.ts'
 
 /** One store's use of a thread. */
@@ -45,7 +46,7 @@ export class WriterThreads {
       thread.users.delete(onFailure)
       if (thread.users.size > 0) return
       this.threads.delete(thread)
-      await thread.worker.terminate()
+      await stopThread(thread.worker)
     }
     return { port, release }
   }
@@ -70,5 +71,5 @@ function startWorker(): Worker {
   const file = import.meta.url.endsWith('.ts')
     ? new URL('writer.ts', import.meta.url)
     : new URL('writer.js', import.meta.url)
-  return new Worker(file, { resourceLimits: LIMITS })
+  return startThread(file, { resourceLimits: LIMITS })
 }

@@ -6,6 +6,7 @@ import { constants, getPriority, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { type MessagePort, parentPort } from 'node:worker_threads'
 import type { ByteString } from '../../base/bytes.ts'
+import { pauseAtExit } from '../threads.ts'
 import { append, canAppend } from './append.ts'
 import { type Change, listed } from './change.ts'
 import {
@@ -367,6 +368,7 @@ async function serve(start: WriterStart): Promise<void> {
   port.postMessage({ type: 'closed' } satisfies WriterReport)
 }
 
+pauseAtExit()
 parentPort?.on('message', (start: WriterStart) => void serve(start))
 // A node's start waits for the first file, so that is opened at the normal priority.
 parentPort?.once('message', yieldToRequests)

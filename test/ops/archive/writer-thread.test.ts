@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import {
   type FromWriter,
   HELD_SPANS_MAX,
-  startThread,
+  startWorker,
   type ToWriter,
 } from '../../../ops/archive/thread.ts'
 
@@ -37,7 +37,7 @@ test('a large batch is written in parts', async () => {
   const sizes = [10, HELD_SPANS_MAX, 20, HELD_SPANS_MAX / 2, HELD_SPANS_MAX / 2, 30]
   const bodies = sizes.map((size, id) => body(id, size))
   const data = { folder, sync: 'normal', bytesMax: 64 * 1024 ** 2, ageMsMax: 86_400_000 }
-  const worker = startThread('writer-thread', data)
+  const worker = startWorker('writer-thread', data)
   const tell = (message: ToWriter): void => worker.postMessage(message)
   const answers: (readonly number[])[] = []
   const closed = new Promise<void>((resolve, reject) => {
