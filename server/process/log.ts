@@ -21,11 +21,6 @@ export type Logs = {
   readonly always: Log
 }
 
-/** A log under the name of a process (`kv1a`), on standard output. */
-export function createLog(name: string, env: NodeJS.ProcessEnv = process.env): Log {
-  return createLogs(name, env).log
-}
-
 /**
  * Creates the loggers. It reads the log flags itself, because errors of the flag parser must
  * already be logged at the chosen level and format.

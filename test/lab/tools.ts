@@ -6,7 +6,7 @@ type Tool = readonly [file: string, summary: string, usage?: string]
 export const TOOLS: Readonly<Record<string, Tool>> = {
   promises: ['promises/run-promises.ts', "measure the manual's promises of time and idle CPU"],
   chaos: ['chaos/run-chaos.ts', 'inject faults into real processes and check the history'],
-  'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at 10 and 100 groups, simulated'],
+  'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at up to 300 groups, simulated'],
   size: ['size/run-size.ts', 'load, heal, move, back up and delete gigabytes on four machines'],
   'many-keyspaces': [
     'keyspaces/run-many-keyspaces.ts',

@@ -12,7 +12,7 @@ import { ensureSecrets, expandLocal } from '../../../ops/machine/local/setup.ts'
 import { decodeTokens } from '../../../server/credentials/tokens-file.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
-import { createLog, escaped } from '../../../server/process/log.ts'
+import { createLogs, escaped } from '../../../server/process/log.ts'
 import {
   joinOptions,
   nameOf,
@@ -317,8 +317,8 @@ test('no value can forge a log line or speak to the terminal', () => {
     return true
   }
   try {
-    createLog('n', {})('info', 'x\ny', { key: '\r' })
-    createLog('n', { SHARDGLASS_LOG_FORMAT: 'json' })('warn', 'x\ny', { key: 1 })
+    createLogs('n', {}).log('info', 'x\ny', { key: '\r' })
+    createLogs('n', { SHARDGLASS_LOG_FORMAT: 'json' }).log('warn', 'x\ny', { key: 1 })
   } finally {
     process.stdout.write = original
   }
