@@ -18,7 +18,7 @@ const PORT_150 = 49
 
 /** A new route belongs here or in ops/machine/agent/cluster-paths.ts. */
 const ABOUT_ONE_REPLICA =
-  /^\/metrics|^\/v1\/(status|host|leader|drain|links|defrag|recover|restore|backup|clients|top|instances|deep-trace|trace-pause)(\/|$)/
+  /^\/metrics|^\/v1\/(status|acts|host|leader|drain|links|defrag|recover|restore|backup|clients|top|instances|deep-trace|trace-pause)(\/|$)/
 
 /** The body of the first response with this status. A loaded cluster may be between leaders. */
 async function served(cluster: ServedCluster, url: string, path: string, status = 200, more = {}) {
