@@ -132,6 +132,7 @@ test('every command works', async () => {
     ...['balancer on', 'balancer status', 'balancer off', 'top', 'clients', 'network'],
     ...['token create t --role reader', 'token list', 'token revoke t', 'targets t.json'],
     ...['keyspace create s', 'keyspace set s --quota 8MB', 'keyspace credentials s'],
+    ...['limit set keyspace s --watchers 10', 'limit list', 'backup schedule'],
     ...['keyspace list', 'keyspace delete s --yes'],
     ...['leader 1 --to 1/1', 'drain 1/1', 'drain 1/1 --undo', 'defrag 1/0', 'completion bash'],
     ...[`machine drain ${machine}`, `machine drain ${machine} --undo`, 'group add 2 --wait'],
