@@ -50,8 +50,11 @@ export type Candidate = {
    * sent.
    */
   ballot: Ballot
-  /** The first slot that the candidate does not know to be decided. */
-  readonly from: Slot
+  /**
+   * The first slot that the candidate does not know to be decided. It is fixed only when prepares
+   * are sent: a candidate may catch up during its pre-vote, and voters refuse one that lags.
+   */
+  from: Slot
   readonly startedAt: number
   phase: 'preVote' | 'persisting' | 'prepare'
   readonly preVotes: Set<number>
@@ -250,7 +253,9 @@ export function onPromiseDurable(state: PeerState): void {
     compareBallots(candidate.ballot, state.promised) === 0,
     'a candidate promises its ballot before it sends prepares',
   )
+  assert(candidate.promises.size === 0, 'all promises of a ballot cover the same slots')
   candidate.phase = 'prepare'
+  candidate.from = state.log.decided + 1
   candidate.preparedAt = state.now
   candidate.sentAt = state.now
   candidate.retries = 0

@@ -28,6 +28,13 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     by: { file: ELECTION, test: 'a promise for an' },
   },
   {
+    name: 'prepare-from-before-catch-up',
+    file: 'server/paxos/election.ts',
+    find: '  candidate.from = state.log.decided + 1\n',
+    replace: '',
+    by: { file: 'test/server/paxos/lost-messages.test.ts', test: 'catches up during its pre-vote' },
+  },
+  {
     name: 'vote-for-another-ballot',
     file: 'server/paxos/proposer.ts',
     find: 'leadership === null || compareBallots(message.ballot, leadership.ballot) !== 0) return',

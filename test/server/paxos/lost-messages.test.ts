@@ -147,6 +147,23 @@ test('a replica that has lost its leader campaigns at once when a lagging candid
   assert.is(group.life(2).machine.log, 'xxxxx')
 })
 
+test('a candidate that catches up during its pre-vote wins that election', () => {
+  const group = new DirectedGroup(3, { candidateLag: 3 })
+  group.campaign(0)
+  group.settle()
+  for (let count = 0; count < 5; count++) {
+    group.request(0, 'x')
+    group.settle([0, 1])
+  }
+  group.campaign(2)
+  group.pass(10, [0, 1])
+  // Replica 1 has only just lost the leader: it refuses the pre-vote, and does not campaign.
+  group.pass(200, [1, 2])
+  assert.equal([group.status(2).role, group.life(2).machine.log], ['candidate', 'xxxxx'])
+  group.pass(500, [1, 2])
+  assert.equal([group.status(2).role, group.status(2).ballot], ['leader', '2.2'])
+})
+
 test('a lost request for decided slots is repeated soon, then ever later', () => {
   const group = led(1)
   group.request(0, 'x')
