@@ -75,7 +75,7 @@ export function onAccept(state: PeerState, from: Sender, message: Accept): void 
   if (compareBallots(ballot, state.promised) < 0 || conflictsWithDecided(state, message)) {
     return reject(state, from, { phase: 'accept', ballot, slot, reason: 'ballot' })
   }
-  noteLeaderContact(state, ballot)
+  noteLeaderContact(state, message)
   if (isTooFarAhead(state, slot)) return learnWatermark(state, from, ballot, message.decided)
   if (slot <= log.decided) acceptDecided(state, message)
   else acceptUndecided(state, ballot, slot, value)

@@ -35,7 +35,7 @@ export function onHeartbeat(state: PeerState, from: Sender, message: Heartbeat):
     const { ballot } = message
     return reject(state, from, { phase: 'heartbeat', ballot, slot: 0, reason: 'ballot' })
   }
-  noteLeaderContact(state, message.ballot)
+  noteLeaderContact(state, message)
   learnWatermark(state, from, message.ballot, message.decided)
   // The reply only confirms that no higher ballot was promised, so it waits for no disk write.
   // Learners reply too, to report their progress.

@@ -14,16 +14,21 @@ import { delayElection, loseElection, noteDecided, type PeerState } from './stat
 import { noteWait } from './timeouts.ts'
 import { recordValue } from './version-marker.ts'
 
-/** Notes that the leader with this ballot is alive. The ballot must not be below the promise. */
-export function noteLeaderContact(state: PeerState, ballot: Ballot): void {
+/** Notes that the sender of this message leads. Its ballot must not be below the promise. */
+export function noteLeaderContact(
+  state: PeerState,
+  { ballot, decided }: { readonly ballot: Ballot; readonly decided: Slot },
+): void {
   assert(compareBallots(ballot, state.promised) >= 0, 'no leader below the promise is followed')
   if (state.leadership !== null && compareBallots(ballot, state.leadership.ballot) > 0) {
     stepDown(state, 'ballot')
   }
+  // A leader that has decided slots without this replica was not late: its messages were lost.
+  const wasCutOff = decided > Math.max(state.log.highest, state.catchUp.knownDecided)
   if (state.leader === null || compareBallots(state.leader, ballot) !== 0) {
     state.leader = ballot
     state.effects.event({ type: 'leaderChanged', leader: ballot.replica, ballot })
-  } else noteWait(state, state.leaderContactAt)
+  } else if (!wasCutOff) noteWait(state, state.leaderContactAt)
   assert(state.leadership === null, 'a replica that follows does not lead')
   state.leaderContactAt = state.now
   state.promisedAt = Number.NEGATIVE_INFINITY

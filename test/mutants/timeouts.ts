@@ -11,9 +11,16 @@ export const TIMEOUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'timeout-ignores-a-late-leader',
     file: 'server/paxos/learner.ts',
-    find: ' else noteWait(state, state.leaderContactAt)',
+    find: ' else if (!wasCutOff) noteWait(state, state.leaderContactAt)',
     replace: '',
     by: { file: TIMEOUTS, test: 'a leader that was late' },
+  },
+  {
+    name: 'partition-lengthens-timeout',
+    file: 'server/paxos/learner.ts',
+    find: 'if (!wasCutOff) ',
+    replace: '',
+    by: { file: TIMEOUTS, test: 'was cut off from a working leader' },
   },
   {
     name: 'timeout-ignores-needless-elections',

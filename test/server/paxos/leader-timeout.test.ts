@@ -193,8 +193,20 @@ test('a follower of a stalling leader still repeats a lost fetch within a second
 
 test('an outage does not lengthen the timeout', () => {
   const group = calm()
+  group.request(0, 'x')
+  const delayed = group.drop(({ to }) => to === 1)
   work(group, ELECTION_TIMEOUT_LONGEST_MS + 100, [0, 2])
+  for (const item of delayed) group.inject(item)
   work(group, 500)
+  assert.ok(untilReplaced(group) <= SOON_MS)
+})
+
+test('a follower that was cut off from a working leader does not lengthen its timeout', () => {
+  const group = calm()
+  for (let cuts = 0; cuts < 3; cuts++) {
+    work(group, 1_000, without(2))
+    work(group, 500)
+  }
   assert.ok(untilReplaced(group) <= SOON_MS)
 })
 
