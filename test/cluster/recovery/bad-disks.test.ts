@@ -151,7 +151,7 @@ test('a witness that returns too late reports the loss, and its writes can be im
   assert.equal((await cluster.status(one.name)).disk.lostWrites, [])
   assert.is((await entriesIn(keyspaceOf(clerk, id))).length, 0)
   const restored = await shardctl('restore', saved, '--keyspace', 'shop', '--as', 'found', '--yes')
-  assert.match(String(restored.out), 'restored 1 key and')
+  assert.match(String(restored.out), 'restored 1 key; ')
   await assertRecovered(cluster)
 })
 
