@@ -22,6 +22,18 @@ function led(answerMs: number): DirectedGroup {
   return group
 }
 
+/** Replica 2 has missed too many slots to get a vote. */
+function withLaggard(): DirectedGroup {
+  const group = new DirectedGroup(3, { candidateLag: 3 })
+  group.campaign(0)
+  group.settle()
+  for (let count = 0; count < 5; count++) {
+    group.request(0, 'x')
+    group.settle([0, 1])
+  }
+  return group
+}
+
 function wait(group: DirectedGroup, ms: number): void {
   for (const life of group.lives) life.micros += ms * 1000
 }
@@ -128,13 +140,7 @@ test('a candidate that has begun to ask for promises has a whole timeout to get 
 })
 
 test('a replica that has lost its leader campaigns at once when a lagging candidate asks it', () => {
-  const group = new DirectedGroup(3, { candidateLag: 3 })
-  group.campaign(0)
-  group.settle()
-  for (let count = 0; count < 5; count++) {
-    group.request(0, 'x')
-    group.settle([0, 1])
-  }
+  const group = withLaggard()
   group.pass(10, [0, 1])
   wait(group, 500)
   group.campaign(2)
@@ -148,13 +154,7 @@ test('a replica that has lost its leader campaigns at once when a lagging candid
 })
 
 test('a candidate that catches up during its pre-vote wins that election', () => {
-  const group = new DirectedGroup(3, { candidateLag: 3 })
-  group.campaign(0)
-  group.settle()
-  for (let count = 0; count < 5; count++) {
-    group.request(0, 'x')
-    group.settle([0, 1])
-  }
+  const group = withLaggard()
   group.campaign(2)
   group.pass(10, [0, 1])
   // Replica 1 has only just lost the leader: it refuses the pre-vote, and does not campaign.
